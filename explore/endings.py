@@ -22,6 +22,7 @@ from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Action, Inject, Noise, Schedule
 from .simpler import moved, time_of
+from .size import noisy
 
 __all__ = ["ending"]
 
@@ -35,11 +36,10 @@ LATEST = 1.0
 def ending(record: Record, number: int) -> Schedule:
     """The `number`-th ending of a failing run, with fewer actions or without its noise."""
     schedule = record.schedule
-    noisy = bool(schedule.noise or schedule.overrides)
     random = Random(keyed_integer(schedule.seed, "ending", number))
     actions = _as_struck(record, by_role=random.random() < 0.5) if random.random() < 0.85 else list(schedule.actions)
     actions = [action for action in actions if action.at <= record.ended]
-    size, recent = min(random.randint(LEAST, MOST), len(actions) - (not noisy)), random.choice([0.3, 0.6])
+    size, recent = min(random.randint(LEAST, MOST), len(actions) - (not noisy(schedule))), random.choice([0.3, 0.6])
     chosen: dict[int, Action] = {}
     while len(chosen) < size:
         place = len(actions) - 1 - int(random.expovariate(recent))  # the latest ones more often

@@ -24,7 +24,7 @@ from .generate import pooled
 from .simpler import moved
 from .size import DIGITS
 
-__all__ = ["exchanges", "recurrences", "reorderings"]
+__all__ = ["exchanges", "recurrences", "redrawn", "reorderings"]
 
 APART = 0.1
 """Virtual seconds between two actions in another order."""
@@ -42,7 +42,7 @@ def exchanges(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule
     for number in range(DRAWS):
         for place in reversed(range(len(actions))):
             random = Random(keyed_integer(schedule.seed, "exchange", place, number))
-            other = _otherwise(actions[place], schedule, scenario, random, largest=not number)
+            other = redrawn(actions[place], schedule, scenario, random, largest=not number)
             if other != actions[place]:
                 for gone in range(len(actions)):
                     if gone != place:
@@ -74,7 +74,7 @@ def reorderings(schedule: Schedule) -> Iterator[Schedule]:
                     yield schedule.replace(actions=tuple(moved(one, round(APART * number, DIGITS)) for number, one in enumerate(order, 1)))
 
 
-def _otherwise(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:
+def redrawn(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:
     """The action with other details: who does it or is struck, when, and for how long stay as they are."""
     if isinstance(action, Call):
         described = scenario.operations()[action.operation].arguments

@@ -39,7 +39,7 @@ from .relapses import relapsing
 from .sleepers import Sleepers
 from .successions import CRASHES, Successions
 
-__all__ = ["Draft", "Traits", "crossings", "generate"]
+__all__ = ["Draft", "Traits", "crossings", "fault_mix", "generate", "replacements"]
 
 MAX_ACTIONS = 200
 
@@ -128,7 +128,7 @@ class Draft:
             budget=budget or ("quorum-safe" if random.random() < 0.6 else "unlimited"),
             uptime=UPTIME,
         )
-        kinds = self._kinds = list(_faults(scenario, mutant))
+        kinds = self._kinds = list(fault_mix(scenario, mutant))
         self._faults = [kind for kind in kinds if random.random() < 0.6] or ([random.choice(kinds)] if kinds else [])
         self._call_gap = log_uniform(random, 0.02, 0.4)
         self._fault_gap = log_uniform(random, 0.04, 0.8)
@@ -478,11 +478,11 @@ def generate(
 
 def _can_relapse(scenario: type[Scenario], mutant: str | None) -> bool:
     """Whether processes are killed, hosts lose power, and there is something to lose."""
-    kinds = {name for name, _ in _faults(scenario, mutant)}
+    kinds = {name for name, _ in fault_mix(scenario, mutant)}
     return kinds.issuperset(CRASHES) and any(crossing.sort == "disk" for crossing in crossings(scenario))
 
 
-def _faults(scenario: type[Scenario], mutant: str | None) -> FaultMix:
+def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
     """The kinds of fault that are drawn: a planted bug may need some that the system as it is does not promise to survive."""
     return scenario.faults if getattr(scenario, "chosen_faults", False) else scenario.mutant(mutant).faults
 

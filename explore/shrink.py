@@ -16,6 +16,8 @@ been tried in vain.
   faults that never struck, calls that never began, whatever came after the violation. Delta debugging of actions follows (Zeller and
   Hildebrandt's ddmin, with complements only), also with other settings and with faults that are armed only just before they strike.
 - **The write that a power loss tore**, among a few calls and without noise (`losses` in `sketch.py`).
+- **Evolutionary search** (`population.py`), where more than six actions or any noise is left.  Several independent searches take turns
+  with the steps below.
 - **Endings** (`endings.py`), where many actions are left or noise matters: a few of the last ones, soon after the beginning.
 - **Trouble** around the few calls that are left, where noise matters: hosts that do not hear of one, or crash meanwhile (`stories.py`).
 - **A closer look.** Noise is told as a slow disk or a slow network, or not needed at other times (`stories.py`); only then it becomes
@@ -25,8 +27,8 @@ been tried in vain.
 - **One thing for another**, where more than a handful is left: damage that is counted from the end of a file, so that less may be written
   before it; one action less and another with other details or elsewhere in the order, or a fault once more for several calls
   (`exchange.py`).
-- **Faults far apart** (`far_apart` in `sketch.py`), where more than a handful or noise is left. A long schedule that does not come down
-  when large parts of it are deleted begins with them.
+- **Faults far apart** (`far_apart` in `sketch.py`), where more than a handful or noise is left. If delta debugging leaves a long
+  schedule, they come before the evolutionary search.
 - **Schedules drawn anew** from what the run tells of itself: sketches (`sketch.py`), endings, and all actions but one at slightly other
   times. Where every deletion moves everything that comes after, this gets by at once where ddmin is stuck.
 
@@ -56,8 +58,9 @@ from .census import Crossing, crossed
 from .endings import ending
 from .exchange import exchanges, recurrences, reorderings
 from .idle import without_idle
+from .population import Population
 from .simpler import lulls, moved, pinned, renumbered, simpler_actions, time_of, variant, without_life
-from .size import load, size
+from .size import READABLE, load, noisy, size
 from .sketch import CROSSED, Blow, Clues, far_apart, losses, named_calls, probe, sketch
 from .stories import faults_for, other_moments, other_times, quiet, slow_parts, slowed, troubled
 from .trials import Spent, Trials
@@ -83,7 +86,7 @@ LONG, PROBES = 40, 60
 """With more actions than this trains are tried first, and how many."""
 
 PARTS = 8
-"""Faults far apart are tried first only if much is left after deleting a long schedule's actions in parts of an eighth."""
+"""The first deletions from a long schedule take at least an eighth of its actions."""
 
 FAR_APART = 200
 """How many schedules of faults that are far apart make a step."""
@@ -103,8 +106,14 @@ FEW = 3
 HANDFUL = 4
 """With more actions than this one thing is tried for another."""
 
-PATIENCE, READABLE = 80, 6
+PATIENCE = 80
 """How many sketches are tried per action that is left; three times as many if there are more than people like to read."""
+
+STAGNATION = 600
+"""After how many candidates without progress an evolutionary search ends."""
+
+SEARCHES = 4
+"""How many independent evolutionary searches a round has."""
 
 MOMENTS = 60
 """How many quiet schedules with other times are tried where noise seems to matter."""
@@ -207,30 +216,75 @@ class Shrinker(Trials):
 
     def _steps(self) -> list[Callable[[], object]]:
         """What is tried on what there is, in this order, until something of it gets on."""
+        steps = self._greedy_steps()
+        if self._readable:
+            return steps
+        first, *others = (partial(self._evolve, number) for number in range(SEARCHES))
+        for number, search in enumerate(others, 1):
+            steps.insert(4 * number - 1, search)  # three greedy steps between two searches
+        if len(self._now.actions) > LONG:  # deleting these one by one may take all the time there is
+            return [self._reduce_coarsely, self._lose, self._strike_apart, first, *steps]
+        return [partial(self._reduce, thorough=False), self._lose, first, *steps]
+
+    def _greedy_steps(self) -> list[Callable[[], object]]:
+        """The steps that work on the best schedule alone."""
         endings = [partial(self._end_anew, first) for first in range(0, ENDINGS, SLICE)]
         sketches = [partial(self._sketch, first) for first in range(0, self._patience(), SLICE)]
         apart = [partial(self._strike_apart, first) for first in (0, FAR_APART)]
         closely: list[Callable[[], object]] = [self._look_closely, self._reduce, self._reorder]
         if len(self._now.actions) > SEVERAL:
             early, late = sketches[: 3 * AT_FIRST], sketches[3 * AT_FIRST :]
-            steps: list[Callable[[], object]] = [self._reduce, self._lose, *endings[:AT_FIRST], self._look_at_noise, self._reduce]
+            steps: list[Callable[[], object]] = [self._reduce, apart[0], *endings[:AT_FIRST], self._look_at_noise, self._reduce]
             if len(self._now.actions) <= 2 * SEVERAL:
                 return [*steps, *closely, *early, *endings[AT_FIRST:], *late, self._exchange]
             return [*steps, *early, *endings[AT_FIRST:], *closely, *late, self._exchange]
         if self._noisy:
-            steps = [self._reduce, self._lose, self._trouble_calls, *endings[:AT_FIRST], *closely]
+            steps = [self._reduce, self._trouble_calls, *endings[:AT_FIRST], *closely]
             more = [partial(self._trouble_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
             return [*steps, *endings[AT_FIRST:], self._exchange, *sketches, *apart, *more]
         return [self._reduce, *closely, self._exchange, *sketches, *apart[: len(self._now.actions) > HANDFUL]]
 
-    def _reduce(self) -> None:
-        """What is cheap, and wins most."""
+    def _reduce(self, *, thorough: bool = True) -> None:
+        """Remove noise and actions; if `thorough`, also under other settings and with faults at other moments."""
         self._quieten()
         self._tidy()
-        self._try_settings()
-        self._strike_in_lulls()
+        if thorough:
+            self._soften()
+            self._try_settings()
+            self._strike_in_lulls()
         self._delete_pinned()
         self._delete_actions()
+
+    def _reduce_coarsely(self) -> None:
+        """Remove noise, and actions in large parts only."""
+        self._quieten()
+        self._tidy()
+        self._delete_parts(4 * PARTS)
+
+    def _evolve(self, number: int) -> None:
+        """One evolutionary search, until the schedule is readable or the search stagnates."""
+        crossings = [crossing for blow in self._clues().blows for crossing in blow.crossings]
+        population = Population(self._kept, self._scenario, crossings, number)
+        tried, vain = {repr(self._now)}, 0
+        while vain < STAGNATION and not self._readable:
+            vain += 1
+            parent, candidate = population.propose()
+            if (name := repr(candidate)) in tried:
+                continue
+            tried.add(name)
+            if (record := self._failing(candidate, like=parent)) is None:
+                continue
+            population.add(record)
+            before = load(self._now)
+            if load(candidate) < before:
+                self._keep(record)
+            if load(tidied := candidate.replace(actions=without_idle(record))) < load(self._now):
+                self._try(tidied)
+            if load(self._now) < before:
+                if len(self._now.actions) <= LONG:
+                    self._delete_actions()
+                population.add(self._kept)
+                vain = 0
 
     def _lose(self) -> None:
         """A few calls and the power loss that did harm."""
@@ -289,6 +343,14 @@ class Shrinker(Trials):
         while self._try(self._now.replace(actions=without_idle(self._kept))):
             pass
 
+    def _soften(self) -> None:
+        """Among few actions, a power loss that lost nothing becomes a kill; this is done early, in case the time runs out."""
+        for place, action in enumerate(self._now.actions if len(self._now.actions) <= READABLE else ()):
+            strike = self._strike(place)
+            if isinstance(action, Inject) and isinstance(action.fault, PowerLoss) and strike is not None and _lost_nothing(strike):
+                kill = Kill(target=action.fault.target, duration=action.fault.duration)
+                self._try(self._with(place, Inject(action.at, kill, action.boundary)))
+
     def _try_settings(self) -> None:
         """Other settings, which may need fewer actions: a log that is cut after every second entry is soon cut."""
         if len(self._now.actions) <= HANDFUL:
@@ -314,15 +376,17 @@ class Shrinker(Trials):
         self._venture(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
 
     def _probe(self) -> None:
-        """Trains of the decisive call, and, where deleting large parts leaves much, faults far apart: they may save most of the work."""
+        """On a long schedule, try trains of the decisive call and delete large parts: either may save most of the work."""
         if len(self._now.actions) <= LONG:
             return
         if named_calls(self._kept):
             clues = self._clues()
             any(self._draw_anew(probe(clues, self._scenario, number)) for number in range(PROBES))
-        self._delete(self._now.actions, lambda kept: self._now.replace(actions=kept), least=max(len(self._now.actions) // PARTS, 1))
-        if len(self._now.actions) > SEVERAL:
-            self._strike_apart()
+        self._delete_parts(PARTS)
+
+    def _delete_parts(self, parts: int) -> None:
+        """Delta debugging that divides the actions into about so many parts at most."""
+        self._delete(self._now.actions, lambda kept: self._now.replace(actions=kept), least=max(len(self._now.actions) // parts, 2))
 
     def _strike_apart(self, first: int = 0) -> None:
         """Faults far apart, a slice of such schedules.  One in a hundred or so fails, and what they shrink to differs: so all are tried."""
@@ -396,7 +460,11 @@ class Shrinker(Trials):
 
     @property
     def _noisy(self) -> bool:
-        return bool(self._now.noise or self._now.overrides)
+        return noisy(self._now)
+
+    @property
+    def _readable(self) -> bool:
+        return len(self._now.actions) <= READABLE and not self._noisy
 
     def _draw_anew(self, drawn: Schedule) -> bool:
         """Keep what was drawn if it fails and becomes smaller than what there is."""
@@ -442,17 +510,16 @@ class Shrinker(Trials):
 
     def _anchor_one(self, place: int, action: Inject) -> None:
         assert hasattr(action.fault, "target")
-        noisy = bool(self._now.noise or self._now.overrides)
         early = max((a.at for a in self._now.actions[:place]), default=0.0)
         crossings = self._crossed_before(place)
         for host in dict.fromkeys((*self._scenario.roles[:1], action.fault.target)):
             fault = msgspec.structs.replace(action.fault, target=host)
             for crossing in crossings:
-                for ordinal in dict.fromkeys((1, self._ordinal(place, crossing, early))) if noisy else (1,):
+                for ordinal in dict.fromkeys((1, self._ordinal(place, crossing, early))) if self._noisy else (1,):
                     there = self._with(place, Inject(early, fault, Boundary(host, crossing.event, ordinal)))
-                    if self._try(there.replace(noise=Noise(), overrides=())) if noisy else self._drops_one(there, place):
+                    if self._try(there.replace(noise=Noise(), overrides=())) if self._noisy else self._drops_one(there, place):
                         return
-        if isinstance(action.fault, Kill | PowerLoss) and not noisy:  # what is being synced then was no boundary before the strike
+        if isinstance(action.fault, Kill | PowerLoss) and not self._noisy:  # what is being synced then was no boundary before the strike
             for ordinal in range(1, CROSSED + 1):
                 if self._drops_one(self._with(place, Inject(early, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))), place):
                     return

@@ -19,9 +19,12 @@ from ..sim.faults import Kill, PowerLoss
 from ..sim.scenario import Scenario
 from ..sim.schedule import Call, Inject, MessageNoise, Override, Schedule
 
-__all__ = ["Size", "load", "size"]
+__all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "load", "noisy", "size"]
 
 Size: TypeAlias = tuple[float, ...]
+
+READABLE = 6
+"""Actions that a counterexample should have at most; the shrinker tries harder above this."""
 
 DRAWN = 8
 """Actions that noise is worth whose decisions are drawn; each sort of it counts one more."""
@@ -31,6 +34,11 @@ MESSAGE, OTHER = 2, 4
 
 DIGITS = 6
 """After so many decimals times are alike."""
+
+
+def noisy(schedule: Schedule) -> bool:
+    """Whether the schedule has any noise, drawn or as single decisions."""
+    return bool(schedule.noise or schedule.overrides)
 
 
 def load(schedule: Schedule) -> int:

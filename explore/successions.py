@@ -27,7 +27,7 @@ from ..sim.schedule import Action, Boundary, Call, Inject
 from .census import Crossing, Replacement, log_uniform
 from .episodes import Kind
 
-__all__ = ["CRASHES", "Successions"]
+__all__ = ["CRASHES", "Successions", "killpoints"]
 
 CRASHES = ("kill", "power-loss")
 """Kinds of fault, by name, of which there must be one."""
@@ -69,7 +69,7 @@ class Successions:
         self._chained = bool(led) and (not replacement.meanwhile or random.random() < 0.5)
         self.rounds = random.randint(6, 20) if self._chained else random.randint(2, 8) if self._absence else random.randint(4, 16)
         self.gap = self._failover * (log_uniform(random, 0.25, 1.5) if self._chained else random.uniform(2.0, 4.5))
-        among = _killpoints(led if self._chained else replacement.meanwhile, random)
+        among = killpoints(led if self._chained else replacement.meanwhile, random)
         among = list({crossing.event: crossing for crossing in among}.values()) if self._chained else among
         if self._chained:  # what needs several leaders to fall mostly needs each at another place
             self._places = random.sample(list(among), min(random.choice([1, 2, 3, 3]), len(among)))
@@ -111,7 +111,7 @@ class Successions:
         return msgspec.structs.replace(fault, target=target, duration=duration)
 
 
-def _killpoints(crossings: Sequence[Crossing], random: Random) -> Sequence[Crossing]:
+def killpoints(crossings: Sequence[Crossing], random: Random) -> Sequence[Crossing]:
     """Mostly the kill points of one part of the system, where there are any: somebody thought these places dangerous."""
     points = [crossing for crossing in crossings if crossing.sort == "killpoint"]
     if not points or random.random() < 0.2:

@@ -10,12 +10,13 @@ from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from typing import TypeVar
 
+from ..properties.history import Incident
 from ..properties.linearizability import Linearizable
 from ..properties.verdict import Status, verdict_of
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
-from ..sim.session import run
+from ..sim.session import LINGER, Session, run
 
 __all__ = ["Spent", "Trials"]
 
@@ -67,17 +68,28 @@ class Trials:
         if name in self._seen:
             return False
         self._seen.add(name)
-        self._spend()
-        record = run(candidate, self._scenario)
-        self._each()
-        if record.failure is None:
-            return False
-        self._slow_left -= record.failure.signature[1] in SLOW
-        if not self._is_the_same(record):
-            return False
+        record = self._failing(candidate)
+        if record is not None:
+            self._keep(record)
+        return record is not None
+
+    def _keep(self, record: Record) -> None:
         self._kept = record
         self.better()
-        return True
+
+    def _failing(self, candidate: Schedule, *, like: Record | None = None) -> Record | None:
+        """Run a candidate; its record if it fails in the same way.
+
+        If the run `like` failed before its calm phase, the candidate must too.  That saves the calm phase of all that pass.
+        """
+        self._spend()
+        early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
+        record = (_stopped_before_calm if early else run)(candidate, self._scenario)
+        self._each()
+        if record is None or record.failure is None:
+            return None
+        self._slow_left -= record.failure.signature[1] in SLOW
+        return record if self._is_the_same(record) else None
 
     def _is_the_same(self, record: Record) -> bool:
         """It fails as the original does, whichever property saw it first: that depends on how long the run is.
@@ -118,3 +130,16 @@ class Trials:
                 else:
                     start += size
             size = size // 2 if size > 1 or not kept else 0
+
+
+def _stopped_before_calm(schedule: Schedule, scenario: type[Scenario]) -> Record | None:
+    """The record that `run` gives, if a violation ends the run before its calm phase; else None."""
+    session = Session.under(schedule, scenario)
+    try:
+        with session.world.drive:
+            for action in schedule.actions:
+                session.apply(action)
+            session.world.advance(LINGER)
+        return session.finish() if session.stopped else None
+    finally:
+        session.close()

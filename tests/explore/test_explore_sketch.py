@@ -158,15 +158,16 @@ class Counting(Scenario):
 
 def test_no_run_of_shrinking_repeats_what_must_be_unique(monkeypatch: pytest.MonkeyPatch) -> None:
     tried = 0
+    failing = trials.Trials._failing
 
-    def watched(schedule: Schedule, *given: object, **named: object) -> Record:
+    def watched(self, schedule, **named):
         nonlocal tried
         tried += 1
         values = [action.arguments["request"] for action in schedule.actions if isinstance(action, Call) and action.arguments]
         assert len(values) == len(set(values))
-        return run(schedule, Counting, **named)  # type: ignore[arg-type]  # as it was given
+        return failing(self, schedule, **named)
 
-    monkeypatch.setattr(trials, "run", watched)
+    monkeypatch.setattr(trials.Trials, "_failing", watched)
     for seed in range(effort(1, 10)):
         records = (run(generate(Counting, seed, number), Counting) for number in range(100))
         found = next(record for record in records if record.failure is not None and len(record.schedule.actions) > 60)
