@@ -127,6 +127,8 @@ class _Campaign:
             raise AuthorError(f"{error}.  This was {self._schedule(self.next)}") from error
         finally:
             watching.stop = asked
+            if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
+                self.next = options.start  # it was counted so that the summary can name the undecided property, but it is not done
             self.tally.wall_seconds = time.monotonic() - self._started
             self._progress.stop_task(self._task)
 

@@ -266,6 +266,7 @@ def test_ctrl_c_ends_a_judgement_that_would_not_end(killpoint: Killpoint) -> Non
     assert ended.code == 130
     assert "Endless: not decided when it was stopped, after " in ended.out
     assert "Interrupted after 1 schedule." in ended.out
+    assert ended.out.endswith("--start 0\n"), "the undecided schedule is not skipped"
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
