@@ -2,8 +2,8 @@
 
     python benchmarks/exploring.py [--rounds 5]
 
-- **Schedules a second of CPU** of one server, three clients and 100 operations, each a request and its answer.  The fastest of many short
-  rounds counts, since whatever else the machine does can only slow one down; the median round is shown beside it.
+- **Schedules a second of CPU** of one server, three clients and 100 operations, each a request and its answer.  The median of many short
+  rounds counts; the fastest is shown beside it.
 - **Two workers beside one**: in each round the same batches of CivicTrust's schedules are run one after the other, and two at a time.  So
   are loops that only count, which shows what the machine has to give: cores that are shared give less than twice as much.
 
@@ -122,12 +122,12 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
     rates = small(options.rounds)
-    rate = max(rates)
+    rate = statistics.median(rates)
     with processes(2) as pool:
         wait([pool.executor.submit(explored, number) for number in (0, BATCH)])  # imports, and the first looks at the scenario
         two, machine = (gain(pool.executor, work, options.rounds) for work in (explored, counted))
     table = Table("what", "wanted", "measured", "met")
-    found = f"{rate:.0f}; in the median round {statistics.median(rates):.0f}"
+    found = f"{rate:.0f}; in the fastest round {max(rates):.0f}"
     table.add_row("one server, 100 operations", "200 schedules a second", found, "yes" if rate >= 200 else "no")
     found = f"{two:.2f}; loops that count {machine:.2f}"
     table.add_row("two workers beside one", "1.9 times as fast", found, "yes" if two >= 1.9 else "no")

@@ -11,8 +11,8 @@ the document, too.
 What a generator was tuned on says little about what it will find.  So the table has two halves: the mutants at which somebody looked
 while tuning, listed in `TUNED`, and all others.  Whoever tunes with another one adds it there.
 
-Schedules and actions are the same on every machine; seconds are of CPU, on one core.  Systems without a planted bug are explored as
-well, and must survive.
+Seconds are of CPU, on one core.  Shrinking has the same minute as in `killpoint explore`, and its results are kept in the subfolder
+`shrunk`, for `killpoint replay`.  Systems without a planted bug are explored as well, and must survive.
 """
 
 from __future__ import annotations
@@ -33,9 +33,12 @@ from rich.progress import Progress
 from killpoint.cli.scenarios import installed
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
+from killpoint.explore.finding import LIMIT
 from killpoint.explore.generate import crossings, generate
-from killpoint.explore.shrink import shrink
+from killpoint.explore.shrink import Shrinker
+from killpoint.explore.size import READABLE
 from killpoint.properties.output import write_whole
+from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.session import run
@@ -72,15 +75,12 @@ TUNED = {
 """By scenario: the mutants that the generator was tuned with."""
 
 
-SHRINKING = 3000
-"""Runs that shrinking one failure may take, which is about a minute for most: and so the same on every machine."""
-
-
 class Hunt(msgspec.Struct):
     """One mutant under one seed, or the system itself (`mutant` None).
 
     `found` is the property that failed, empty if none did within the limits.  `shrunk` says whether the figures behind it count: the
-    actions and decisions of noise that were left, and the runs that it took.  `code` tells versions of the product apart.
+    actions and decisions of noise that were left, and the runs and seconds of CPU that it took.  `code` tells versions of the product
+    apart.
     """
 
     scenario: str
@@ -94,6 +94,7 @@ class Hunt(msgspec.Struct):
     actions: int = 0
     overrides: int = 0
     shrink_runs: int = 0
+    shrink_seconds: float = 0.0
 
     @property
     def done(self) -> bool:
@@ -127,7 +128,10 @@ def hunt(kept: Path, wanted: Hunt, limits: Limits, *, shrinks: bool, again: bool
         record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=result.mutant), scenario)
         if record.failure is None:
             raise RuntimeError(f"{kept} is of other code: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
-        smaller = shrink(scenario, record, budget=SHRINKING)
+        began = time.process_time()
+        smaller = Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink()
+        result.shrink_seconds = time.process_time() - began
+        codec.write(kept.parent / "shrunk" / kept.name, smaller.schedule)
         result.shrunk, result.actions, result.shrink_runs = True, smaller.actions, smaller.runs
         result.overrides = len(smaller.schedule.overrides) + bool(smaller.schedule.noise)  # what is drawn counts as one
         write_whole(kept, [msgspec.json.encode(result), b"\n"])
@@ -250,6 +254,34 @@ def half(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], *, tuned: 
         yield f"Found in {successes:,} of {seeds:,} hunts; the median of the medians is {statistics.median(medians):.1f} s."
 
 
+def shrinking(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt]) -> Iterator[str]:
+    """The table that sums up shrinking; it names every find and mutant that misses an aim."""
+    shrunk = [hunt for hunt in hunts if hunt.shrunk and hunt.scenario in scenarios]
+    if not shrunk:
+        yield "Nothing has been shrunk yet."
+        return
+    sizes: dict[tuple[str, str | None], list[int]] = {}
+    for hunt in shrunk:
+        sizes.setdefault((hunt.scenario, hunt.mutant), []).append(hunt.actions)
+    above = [
+        f"{name} `{mutant}`"
+        for (name, mutant), actions in sizes.items()
+        if statistics.median(actions) > 2 * scenarios[name].mutant(mutant).minimal
+    ]
+
+    def named(some: Iterable[Hunt]) -> str:
+        return ", ".join(f"{hunt.scenario} `{hunt.mutant}` (seed {hunt.seed})" for hunt in some) or "none"
+
+    runs, seconds = [hunt.shrink_runs for hunt in shrunk], [hunt.shrink_seconds for hunt in shrunk]
+    yield from ("| measure | result |", "| --- | --- |")
+    yield f"| finds that were shrunk | {len(shrunk):,} of {sum(bool(hunt.found) for hunt in hunts):,} |"
+    yield f"| finds with more than {READABLE} actions left | {named(hunt for hunt in shrunk if hunt.actions > READABLE)} |"
+    yield f"| finds with noise left | {named(hunt for hunt in shrunk if hunt.overrides)} |"
+    yield f"| mutants whose median is above twice the minimal trigger | {', '.join(above) or 'none'} |"
+    yield f"| median cost | {statistics.median(runs):,.0f} runs, {statistics.median(seconds):.1f} s |"
+    yield f"| ended by the limit of {LIMIT:g} s | {sum(each >= LIMIT for each in seconds):,} |"
+
+
 def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
     """What became of the systems without a planted bug."""
     for name in scenarios:
@@ -271,9 +303,9 @@ def page(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], limits: Li
         "",
         "    python benchmarks/track_record.py --page",
         "",
-        "Schedules and actions are the same on every machine; seconds are of CPU on one core, and a seed that found nothing counts with",
-        "all that it spent. *Minimal* is the number of actions of the trigger that its story names, and a shorter one may do; shrunk were",
-        f"{sum(hunt.shrunk for hunt in planted):,} of {sum(bool(hunt.found) for hunt in planted):,} finds.",
+        "Schedules are the same on every machine, and so are actions unless the time limit ended shrinking. Seconds are of CPU on one core",
+        "([the machine](performance.md)), and a seed that found nothing counts with all that it spent. *Minimal* is the number of actions",
+        "of the trigger that its story names, and a shorter one may do.",
         "",
         "## Not used for tuning",
         "",
@@ -282,6 +314,10 @@ def page(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], limits: Li
         "## Used for tuning the generator",
         "",
         *half(scenarios, hunts, tuned=True),
+        "",
+        "## Shrinking",
+        "",
+        *shrinking(scenarios, planted),
         "",
         "## Systems without a planted bug",
         "",
