@@ -178,8 +178,11 @@ class Stack:
                 self.refuse(segment)
         elif connection.listener is None:
             connection.arrive(segment)
-        elif segment.origin is connection.other:
-            self._admit(connection, connection.listener, segment)
+        elif segment.origin is not None and segment.origin is connection.other:
+            if segment.origin.other is connection:
+                self._admit(connection, connection.listener, segment)
+            elif not self._late(segment):  # an old SYN has opened this end, and the segment acknowledges an earlier one
+                self.refuse(segment)
 
     def refuse(self, segment: Segment) -> None:
         """There is no such connection here, or nobody who would read what has come: reset the one that it was sent from."""

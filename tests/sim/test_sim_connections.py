@@ -263,6 +263,21 @@ def test_no_single_loss_or_repetition_changes_what_is_said():
                 assert not world.machines["n2"].kernel().connections, told
 
 
+@pytest.mark.parametrize("late", [0.1, 3.0], ids=["caller-is-open", "caller-has-closed"])
+@pytest.mark.parametrize("apart", [0.0, 0.01])
+def test_copies_of_a_whole_connection_do_not_make_a_second_one(late, apart):
+    """The old ACK and data acknowledge the first SYN-ACK, not the one that answers the old SYN."""
+    with open_world(answers_and_closes, asks_once, trace=True) as world:
+        world.advance(10)
+        called = [(time, ordinal) for sender, _, time, ordinal in messages(world) if sender == "n2"]
+    copies = [MessageNoise("n2", "n1", 1, *when, duplicate=late + apart * place) for place, when in enumerate(called)]
+    with open_world(answers_and_closes, asks_once, overrides=copies) as world:
+        world.advance(10)
+        assert world.machines["n1"].observed == {"accepted": 1}
+        assert world.machines["n2"].observed == {"answer": b"the answer", "end": b""}
+        assert not world.machines["n1"].kernel().connections
+
+
 def test_a_listener_whose_program_is_slow_lets_few_wait_and_the_others_try_again():
     async def slow(host):
         listener = await listening(backlog=1)
