@@ -1,8 +1,8 @@
 """Random edits of a failing schedule, for the evolutionary search in `population.py`.
 
 A mutation is a few edits in a row.  *Reductions* remove actions, time or noise.  *Variations* remove nothing: they aim a fault differently,
-or change a duration, an argument or the seed.  A reduction often keeps the failure only together with a variation, because the removed
-action decided who leads, or when a host comes back.
+add a call, or change a duration, an argument or the seed.  A reduction often keeps the failure only together with a variation, because the
+removed action decided who leads, or when a host comes back.
 
 All of it is pure; only a run can tell whether a mutated schedule fails.
 """
@@ -14,20 +14,21 @@ from random import Random
 
 from msgspec.structs import replace
 
+from ..properties.history import Value
 from ..sim.fault import ANY
 from ..sim.mix import AT_ONCE, drawn
 from ..sim.record import Record
-from ..sim.scenario import Scenario
+from ..sim.scenario import Scenario, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from .census import Crossing, choose, log_uniform
 from .exchange import redrawn
-from .generate import fault_mix
+from .generate import fault_mix, pooled
 from .idle import without_idle
 from .simpler import moved, pinned, time_of, without_repeats
-from .size import noisy
+from .size import READABLE, noisy
 from .stories import quiet, slow_faults
 
-__all__ = ["denoised", "mutated", "tail"]
+__all__ = ["denoised", "mutated", "other_calls", "tail"]
 
 TAIL = 8
 """How many actions are left at most when only the last ones are kept."""
@@ -69,6 +70,15 @@ def denoised(record: Record, scenario: type[Scenario], crossings: Sequence[Cross
     return editor.varied()
 
 
+def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """Like `mutated`, but some calls give way to new ones: one flush may do what took many writes."""
+    editor = _Editor(record, scenario, crossings, random)
+    editor.thin_calls()
+    for _ in range(random.choice([1, 1, 2, 3])):
+        editor.insert_call()
+    return editor.varied()
+
+
 class _Editor:
     """One schedule that is being edited.  An edit that finds nothing to apply to does nothing."""
 
@@ -105,6 +115,14 @@ class _Editor:
         if span.stop < len(self._actions):
             self._move_from(span.stop, self._actions[span.start].at)
         del self._actions[span]
+
+    def thin_calls(self) -> None:
+        """Remove calls anywhere: a few, or all but a few."""
+        random = self._random
+        calls = [action for action in self._actions if isinstance(action, Call)]
+        count = random.choice([1, 2, 3, max(len(calls) - random.randint(2, READABLE - 1), 1)])
+        for call in random.sample(calls, min(count, len(calls))):
+            self._actions.remove(call)
 
     def keep_tail(self) -> None:
         """Keep only the last actions, at the start of the run."""
@@ -157,6 +175,27 @@ class _Editor:
             place = random.randrange(len(self._actions))
             at = self._actions[place].at + random.choice([-1, 1]) * log_uniform(random, 0.003, 0.5)
             self._move_from(place, at, random.choice([place + 1, None]))
+
+    def insert_call(self) -> None:
+        """Add a call of any operation after some action.  Its arguments are mostly values that earlier calls used, where it allows them."""
+        random = self._random
+        specs = [spec for spec in self._scenario.operations().values() if spec.weight > 0]
+        if not specs or not self._actions:
+            return
+        spec, place = random.choice(specs), random.randint(1, len(self._actions))
+        earlier = [action.arguments for action in self._actions[:place] if isinstance(action, Call)]
+        values = [value for action in self._actions if isinstance(action, Call) for value in action.arguments.values()]
+
+        def argument(name: str, description: object) -> Value:
+            if description is unique:
+                return 1 + max((value for value in values if isinstance(value, int)), default=0)
+            used = [one[name] for one in earlier if name in one and isinstance(description, Sequence) and one[name] in description]
+            return random.choice(used) if used and random.random() < 0.8 else pooled(random, description)
+
+        arguments = {name: argument(name, description) for name, description in spec.arguments.items()}
+        at = round(self._actions[place - 1].at + log_uniform(random, 0.005, 0.1), 3)
+        self._actions.insert(place, Call(at, random.choice(self._scenario.client_names()), spec.name, arguments))
+        self._actions.sort(key=time_of)
 
     def repeat_call(self) -> None:
         """Repeat the last call around its time, by all clients in turn: an answer may be wrong only for a moment."""

@@ -7,8 +7,8 @@ less on timing have more failing children, so the population drifts towards thos
 Some chains survive no mutation at all.  So some candidates are *immigrants*: short, new schedules without noise that share only the fault
 budget and the settings with the failure.
 
-Each source of candidates gets an equal share of the estimated work, and plain mutation gets two.  So while the parents are long, most runs
-are short ones.  This module only proposes candidates; the shrinker runs them and adds those that fail in the same way.
+Each source of candidates gets an equal share of the estimated work; `mutated` and `other_calls` get two.  So while the parents are long,
+most runs are short ones.  This module only proposes candidates; the shrinker runs them and adds those that fail in the same way.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from ..sim.session import LINGER
 from .census import Crossing
 from .generate import fault_mix, generate, replacements
 from .idle import without_idle
-from .mutations import denoised, mutated, tail
+from .mutations import denoised, mutated, other_calls, tail
 from .size import DRAWN, READABLE, load, noisy
 from .stories import quiet, troubled
 from .successions import CRASHES, killpoints
@@ -92,7 +92,7 @@ class Population:
         candidate = source(record, self._scenario, self._crossings, self._random)
         # A source that has just become applicable starts level with the others, so that it does not crowd them out.
         self._level = max(self._level, self._work.get(source, 0.0))
-        self._work[source] = self._level + _effort(candidate) / (2 if source is mutated else 1)
+        self._work[source] = self._level + _effort(candidate) / (2 if source in (mutated, other_calls) else 1)
         parent.children += 1
         return record, candidate
 
@@ -101,8 +101,11 @@ class Population:
         sources: list[_Source] = [mutated, tail, _generated]
         if noisy(parent) and len(parent.actions) <= READABLE:
             sources += [denoised, _troubled]
-        if sum(isinstance(action, Inject) for action in parent.actions) > 2:
+        faults = sum(isinstance(action, Inject) for action in parent.actions)
+        if faults > 2:
             sources.append(_leader_crashes)
+        if len(parent.actions) - faults > max(faults, 3):
+            sources.append(other_calls)
         return sources
 
 

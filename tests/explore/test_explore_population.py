@@ -10,11 +10,12 @@ from explore_scenarios import Forgetful, OneServer, Rough
 from killpoint import operation, unique
 from killpoint.explore.catalog import find_scenario, with_faults
 from killpoint.explore.generate import crossings, generate
-from killpoint.explore.mutations import denoised
+from killpoint.explore.mutations import denoised, other_calls
 from killpoint.explore.population import Population
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.size import load, noisy
 from killpoint.explore.trials import _stopped_before_calm
+from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Noise, Schedule
@@ -111,3 +112,34 @@ def test_a_chain_of_kills_from_which_none_can_be_deleted_becomes_readable():
     shrunk = shrinker.shrink()
     assert load(shrunk.schedule) <= 6
     assert run(shrunk.schedule, scenario).failure.name == "LeaderCompleteness"
+
+
+async def buffering(host):
+    """Moves its buffer to the archive when it has ten values or when asked to, but reads look at the buffer only."""
+    buffer, archive = [], []
+    while True:
+        message = await host.receive()
+        if message.body[0] == "write":
+            buffer.append(message.body[1])
+        if message.body[0] == "flush" or len(buffer) == 10:
+            archive, buffer = archive + buffer, []
+        message.reply(buffer[-1] if buffer and message.body[0] == "read" else None)
+
+
+class Buffered(Numbered):
+    hosts = {"n1": buffering}  # noqa: RUF012  # read only
+    properties = (Linearizable(Register(), functions=("write", "read")),)
+
+    @operation()
+    async def flush(self, client):
+        await client.request("n1", ("flush",), timeout=1.0)
+
+
+def test_many_calls_give_way_to_one_of_an_operation_that_the_failure_never_called():
+    writes = [Call(round(0.1 * value, 1), "c1", "write", {"value": value}) for value in range(1, 11)]
+    record = run(Schedule("it", 1, (*writes, Call(2.0, "c1", "read"))), Buffered)
+    candidates = [other_calls(record, Buffered, (), Random(number)) for number in range(500)]
+    assert all(list(strangers(candidate, Buffered)) == [] for candidate in candidates)
+    smallest = min((candidate for candidate in candidates if run(candidate, Buffered).failure is not None), key=load)
+    assert load(smallest) <= 6
+    assert "flush" in [action.operation for action in smallest.actions]
