@@ -21,20 +21,21 @@ from .alarm import ticking
 from .campaign import search
 from .catalog import find_scenario, with_faults
 from .finding import expected
-from .patience import Patience, listening, longest
+from .patience import LONGEST, Patience, listening, longest
 from .sampling import Sampler
 
 __all__ = ["Batch", "Campaign", "Failed", "run_batch", "run_for_parent"]
 
 
 class Campaign(NamedTuple):
-    """What another process needs to know to take part."""
+    """What another process needs to know to take part.  `judging` is the limit in seconds, unless its environment sets another."""
 
     scenario: str
     seed: int
     mutant: str | None = None
     budget: str | None = None
     faults: str | None = None
+    judging: float = LONGEST
 
 
 class Failed(msgspec.Struct, frozen=True):
@@ -99,7 +100,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
 
     Judging that takes too long is ended in silence, since whoever asked tells what each process is at.
     """
-    patience, sampler = Patience(lambda _line: None, limit=longest()), Sampler()
+    patience, sampler = Patience(lambda _line: None, limit=longest(campaign.judging)), Sampler()
     with listening(patience), ticking(patience.look, sampler.look):
         batch = run_batch(campaign, first, examples)
     batch.found = dict(sampler.found)

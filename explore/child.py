@@ -22,8 +22,7 @@ def main(folder: str) -> None:
         os.chdir(folder)
     sys.path.append(folder)
     for line in sys.stdin.buffer:
-        fields, first, examples = msgspec.json.decode(line, type=tuple[tuple[str, int, str | None, str | None, str | None], int, int])
-        campaign = Campaign(*fields)
+        campaign, first, examples = msgspec.json.decode(line, type=tuple[Campaign, int, int])
         try:
             answer = "", run_for_parent(campaign, first, examples)
         except Exception as error:  # noqa: BLE001  # whatever it is, it is told

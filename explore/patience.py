@@ -21,10 +21,13 @@ from ..properties.patience import Interrupted, Judgement, watching
 from ..sim.chronicle import Chronicle
 from .alarm import TICK
 
-__all__ = ["Patience", "listening", "longest", "seconds_in"]
+__all__ = ["BRIEF", "LONGEST", "Patience", "listening", "longest", "seconds_in"]
 
 LONGEST = 60.0
 """Seconds of real time that judging one run by one property may take."""
+
+BRIEF = 10.0
+"""The same where exploring has only a minute, which one hard history must not use up."""
 
 MOST = 10.0
 """Seconds between two words on what is being judged."""
@@ -36,13 +39,13 @@ AGAIN = 5.0
 """Seconds after which whoever goes on in spite of it is interrupted again; clearing away a large search may take some."""
 
 
-def longest() -> float:
-    """How many seconds a judgement may take: `KILLPOINT_JUDGING`, or a minute; 0 stands for no limit.
+def longest(usual: float = LONGEST) -> float:
+    """How many seconds a judgement may take: `KILLPOINT_JUDGING`, where 0 stands for no limit, or else `usual`.
 
     Raises:
         ValueError: that is no number of seconds.
     """
-    return seconds_in("KILLPOINT_JUDGING", LONGEST, "judging a run may take") or float("inf")
+    return seconds_in("KILLPOINT_JUDGING", usual, "judging a run may take") or float("inf")
 
 
 def seconds_in(variable: str, usual: float, what: str) -> float:

@@ -85,8 +85,8 @@ class Results:
         if not path.exists():
             _make(path, campaign, code)
         results = cls(path)
-        for what, wanted in zip(("scenario", "mutant", "budget", "faults"), (campaign.scenario, *campaign[2:]), strict=True):
-            found = getattr(results, what)
+        for what in ("scenario", "mutant", "budget", "faults"):
+            found, wanted = getattr(results, what), getattr(campaign, what)
             if found != wanted:
                 results.close()
                 raise ResultsError(f"{path} has results with the {what} {found}, not {wanted}: name another file")
@@ -188,7 +188,8 @@ def _make(path: Path, campaign: Campaign, code: str) -> None:
         base = sqlite3.connect(draft)
         base.executescript(f"PRAGMA application_id = {APPLICATION}; PRAGMA user_version = {VERSION}; BEGIN; {TABLES} COMMIT;")
         with base:
-            base.execute("INSERT INTO campaign VALUES (?, ?, ?, ?, ?)", (campaign.scenario, *campaign[2:], code))
+            row = campaign.scenario, campaign.mutant, campaign.budget, campaign.faults, code
+            base.execute("INSERT INTO campaign VALUES (?, ?, ?, ?, ?)", row)
         base.close()
         draft.replace(path)
     except (OSError, sqlite3.Error) as error:

@@ -61,7 +61,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # which have limits of their own
         return int(command.run(options))
-    from .heartbeat import patient  # noqa: PLC0415  # heavy
+    from .heartbeat import judging_limit, patient  # noqa: PLC0415  # heavy
 
-    with patient() as options.heartbeat:
+    with patient(judging_limit(options)) as options.heartbeat:
         return int(command.run(options))

@@ -35,11 +35,11 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .console import Pulse, as_plain, code_of, print_json, progress_bar, result_console, show, tell
-from .gather import gather, pool_for
+from .gather import campaign_of, gather, pool_for
 from .interrupt import Interruptible
 from .scenarios import sound_scenario
 from .shrink import followed
-from .workers import Campaign, tallies_of
+from .workers import tallies_of
 
 __all__ = ["refuse_unwritable_folder", "run"]
 
@@ -99,7 +99,7 @@ class _Campaign:
         asked, watching.stop = watching.stop, over  # what is being judged then is left undecided
         try:
             if options.jobs > 1 or options.dask:
-                campaign = Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults)
+                campaign = campaign_of(options)
                 options.heartbeat.begin("")  # what the processes are at is told
                 self._found = Counter()  # where their time goes, not that of this one, which waits
                 with pool_for(options, campaign) as pool:

@@ -20,10 +20,16 @@ from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .campaign import show_report
 from .console import Pulse, code_of, progress_bar, show
+from .heartbeat import judging_limit
 from .interrupt import Interruptible
 from .workers import ROW, batches
 
-__all__ = ["gather", "pool_for"]
+__all__ = ["campaign_of", "gather", "pool_for"]
+
+
+def campaign_of(options: Namespace) -> Campaign:
+    """What other processes need to know of this command."""
+    return Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults, judging_limit(options))
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:
@@ -33,7 +39,7 @@ def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[P
 
 def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
     """Run what the file lacks, up to `--examples`, or for `limit` seconds; the exit code says what is in the file then."""
-    campaign = Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults)
+    campaign = campaign_of(options)
     interrupt = Interruptible()
     began = time.monotonic()
 

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import time
+from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ..explore.alarm import ticking
-from ..explore.patience import Patience, listening, longest
+from ..explore.patience import BRIEF, LONGEST, Patience, listening, longest
 from ..explore.sampling import Sampler
 from .arguments import UsageError
 from .console import open_aside, tell
 
-__all__ = ["Heartbeat", "patient"]
+__all__ = ["Heartbeat", "judging_limit", "patient"]
 
 SILENCE = 5.0
 """Seconds after which one thing that goes on is told, and again each time after twice as many."""
@@ -48,16 +49,23 @@ class Heartbeat:
             self._tell(f"{self._what} for {passed:.0f} s, now in {place}")
 
 
+def judging_limit(options: Namespace) -> float:
+    """Seconds that this command gives one property to judge one run, unless the environment sets another limit."""
+    return BRIEF if options.command == "explore" and options.examples is None else LONGEST
+
+
 @contextmanager
-def patient() -> Iterator[Heartbeat]:
+def patient(judging: float = LONGEST) -> Iterator[Heartbeat]:
     """While entered, nothing takes long without a word on standard error, and judging one run by one property ends in time.
+
+    That is after `judging` seconds, unless the environment sets another limit.
 
     Raises:
         UsageError: the limit in the environment is no number of seconds.
     """
     open_aside()
     try:
-        patience = Patience(tell, limit=longest())
+        patience = Patience(tell, limit=longest(judging))
     except ValueError as error:
         raise UsageError(str(error)) from None
     heartbeat = Heartbeat(tell, lambda: patience.tells)

@@ -278,6 +278,16 @@ def test_a_judgement_that_would_not_end_is_unknown_and_exploring_goes_on(killpoi
     assert ended.document["summary"]["properties"]["Endless"] == {"unknown": 3}
 
 
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_one_hard_history_does_not_use_up_the_default_minute(killpoint: Killpoint, monkeypatch, jobs: int) -> None:
+    monkeypatch.setattr("killpoint.cli.heartbeat.BRIEF", 0.01)
+    Path("endless.py").write_text(ENDLESS.format(pressed=False))
+    monkeypatch.setattr("killpoint.cli.explore.ENDLESS", 3)
+    ended = killpoint("explore", "endless.py:Judged", "--jobs", jobs, "--json")
+    assert ended.code == 2
+    assert ended.document["summary"]["properties"]["Endless"] == {"unknown": 3}
+
+
 def test_a_limit_of_judging_that_is_no_number_is_refused(killpoint: Killpoint, monkeypatch) -> None:
     monkeypatch.setenv("KILLPOINT_JUDGING", "soon")
     ended = killpoint("explore", "explore_scenarios.py:OneServer")
