@@ -37,6 +37,7 @@ from .pool import argument_pool
 from .races import HALTS, Races
 from .relapses import relapsing
 from .sleepers import Sleepers
+from .stragglers import stragglers
 from .successions import CRASHES, Successions
 
 __all__ = ["Draft", "Traits", "crossings", "fault_mix", "generate", "replacements"]
@@ -48,6 +49,9 @@ SLEEPING = 8
 
 LIMPING = 2
 """In one of so many schedules the disk of one host is slow all the time."""
+
+STRAGGLING = 6
+"""In one of so many schedules some messages, or second copies of them, come long after their time."""
 
 EPISODIC, EPISODIC_BLIND = 0.25, 0.5
 """The share of schedules that are made of episodes: of a scenario with kill points, where a siege has much to choose from, and without."""
@@ -84,11 +88,14 @@ class Traits(NamedTuple):
     """Leaders stand still until they are replaced, where there are any."""
     limping: bool = False
     """The disk of one host is slow all the time."""
+    straggling: bool = False
+    """Some messages, or second copies of them, come long after their time."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Those of one schedule."""
-        return cls(keyed_integer(seed, "sleep", number) % SLEEPING == 0, keyed_integer(seed, "limp", number) % LIMPING == 0)
+        shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING}
+        return cls(*(keyed_integer(seed, name, number) % one_in == 0 for name, one_in in shares.items()))
 
 
 class Draft:
@@ -165,11 +172,15 @@ class Draft:
             pass
         elif self._crossings and random.random() < 0.8:
             self._besiege(random)
-        if traits.limping and writes and kinds and not getattr(scenario, "chosen_faults", False):
+        adds_faults = bool(kinds) and not getattr(scenario, "chosen_faults", False)
+        if traits.limping and writes and adds_faults:
             apart = Random(keyed_integer(seed, "limp"))
             self._at_first = [limping(self._cast.hosts, self._first + self._span, apart)]
             if budget is None and apart.random() < 0.5:  # a slow host counts as impaired, so that others may be spared all the time
                 self.header = self.header.replace(budget="unlimited")
+        if traits.straggling and adds_faults:
+            apart = Random(keyed_integer(seed, "straggle"))
+            self._at_first.insert(0, stragglers(self._cast.hosts, self._first + self._span, scenario.calm, apart))
 
     def _replace_or_race(self, random: Random, *, free: bool) -> bool:
         """Have leaders replaced again and again, or, where there are none, hosts overtake each other; False if neither can be done."""

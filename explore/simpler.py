@@ -165,6 +165,8 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         yield msgspec.structs.replace(fault, shape="isolate")
     if isinstance(fault, Delay) and fault.jitter:
         yield msgspec.structs.replace(fault, jitter=0.0)
+    if isinstance(fault, Duplicate | Reorder) and fault.seconds:
+        yield msgspec.structs.replace(fault, seconds=0.0)
     if isinstance(fault, Loss | Duplicate | Reorder) and fault.rate != 1.0:
         yield msgspec.structs.replace(fault, rate=1.0)  # no luck in it
     for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):

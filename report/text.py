@@ -59,6 +59,7 @@ _SHAPES = {
 _KEPT = {
     "none": "none of what was not synced",
     "all": "all of what was not synced",
+    "zeros": "zeros in place of what was not synced",
     "prefix": "the first {} units not synced",
     "subset": "half of what was not synced (subset:{})",
     "units": "only units {} of those not synced",

@@ -16,6 +16,8 @@ pending, in units of a 512-byte sector of one write, one truncation, or one dire
 `subset:77`         a pseudo-random half of the units, chosen by the number; directory operations keep their order, so the
                     first one lost takes the later ones with it (a journalled file system)
 `units:0,2`         exactly these
+`zeros`             the names and lengths of files, but no data: what was appended reads as zeros (a file system that journals
+                    only metadata).  This damages a record however short it is
 ==================  ==========================================================================================================
 
 Sectors tear independently, so a record that spans two of them can survive in half.  But a kernel writes what its cache holds: with a
@@ -45,7 +47,7 @@ CAPACITY = 128 * 2**20
 """Bytes that a disk holds: a program that fills it finds it full, as it would for real, long before the simulator's memory is."""
 
 
-_KEEP = re.compile(r"none|all|(prefix|subset):[0-9]{1,18}|units:([0-9]{1,18}(,[0-9]{1,18})*)?")
+_KEEP = re.compile(r"none|all|zeros|(prefix|subset):[0-9]{1,18}|units:([0-9]{1,18}(,[0-9]{1,18})*)?")
 
 
 class Inode:
@@ -293,7 +295,7 @@ class DiskImage:
         units = [(number, 0, "name") for number, _, _ in self._changes]
         for inode in self._inodes():
             for number, offset, data in inode.pending:
-                units.extend((number, start, "data") for start, _ in _sectors(offset, data))
+                units.extend((number, start, "length" if data is None else "data") for start, _ in _sectors(offset, data))
         return sorted(units)
 
     def _inodes(self) -> Sequence[Inode]:
@@ -320,6 +322,8 @@ class DiskImage:
                 for start, piece in _sectors(offset, data):
                     if (number, start) in kept:
                         _put(inode.durable, start, piece)
+            if keep == "zeros":
+                _put(inode.durable, len(inode.cached), None)
             inode.pending.clear()
             inode.holes.clear()
             inode.cached = bytearray(inode.durable)
@@ -335,7 +339,7 @@ def parse_keep(keep: str) -> tuple[str, tuple[int, ...]]:
         ValueError: it is none of the forms in the module docstring.
     """
     if not _KEEP.fullmatch(keep):
-        raise ValueError(f"{keep[:60]!r} does not say what a power loss keeps: none, all, prefix:N, subset:N or units:N,N,...")
+        raise ValueError(f"{keep[:60]!r} does not say what a power loss keeps: none, all, zeros, prefix:N, subset:N or units:N,N,...")
     word, _, rest = keep.partition(":")
     return word, tuple(int(item) for item in rest.split(",") if item)
 
@@ -347,6 +351,8 @@ def _kept(units: Sequence[tuple[int, int, str]], keep: str) -> set[tuple[int, in
         chosen = [False] * len(units)
     elif word == "all":
         chosen = [True] * len(units)
+    elif word == "zeros":
+        chosen = [kind != "data" for _, _, kind in units]
     elif word == "prefix":
         chosen = [place < numbers[0] for place in range(len(units))]
     elif word == "units":

@@ -124,7 +124,8 @@ class PowerLoss(_Stop, frozen=True):
     """The machine loses power: the process dies, and of what was written but not synced the disk keeps only what `keep` says.
 
     `keep` is `none`, `all`, `prefix:N`, `subset:N` (a pseudo-random half) or `units:N,N,...`, in units of 512-byte sectors and
-    directory operations.  Everything that was acknowledged after an fsync must still be there.
+    directory operations; or `zeros`: names and lengths survive, and appended data reads as zeros.  Everything that was acknowledged after
+    an fsync must still be there.
     """
 
     keep: str = "none"
@@ -192,10 +193,10 @@ def kills() -> FaultMix:
 
 
 def power_losses() -> FaultMix:
-    """Machines lose power; what the disk keeps is drawn from all forms."""
+    """Machines lose power; what the disk keeps is drawn: nothing, lengths without data, a prefix (often all of it) or a random half."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        keep = random.choice(["none", "none", "all", f"prefix:{random.randrange(6)}", f"subset:{random.randrange(2**16)}"])
+        keep = random.choice(["none", "none", "zeros", f"prefix:{random.randrange(6)}", f"subset:{random.randrange(2**16)}"])
         return PowerLoss(target=target_of(random, cast), keep=keep, duration=downtime_of(random))
 
     return FaultMix([("power-loss", draw)])

@@ -170,6 +170,10 @@ class Network:
         arrives = now + self.latency + delay
         if troubled is not None:
             arrives += troubled.lag(now, size)
+            if troubled.stragglers and self._straggles(message, ordinal, troubled.stragglers):
+                arrives += troubled.straggler_delay
+            if duplicate is not None:
+                duplicate += troubled.copy_delay
             if troubled.corrupt and not self._corrupt(message, ordinal, troubled.corrupt):
                 return
         heappush(world.heap, (arrives, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
@@ -177,6 +181,10 @@ class Network:
             copy = Delivery(machine.name, to, message.body, message.form, message.request, message.index, now)
             # Half a count later: unique, and after the message itself should both arrive at once.
             world.schedule_delivery(arrives + duplicate, machine.index, machine.sends + 0.5, copy, target)
+
+    def _straggles(self, message: Delivery, ordinal: int, rate: float) -> bool:
+        """Whether a message is among the share `rate` that comes late."""
+        return keyed_integer(self._world.seed, "straggle", message.sender, message.to, message.sent, ordinal) & 0xFFFF_FFFF < rate * 2**32
 
     def _corrupt(self, message: Delivery, ordinal: int, rate: float) -> bool:
         """Perhaps corrupt a message.  Of a segment the checksum tells: it is lost, and this says False."""

@@ -103,19 +103,41 @@ class Loss(_Share, frozen=True):
         return Trouble(noise=Noise(loss=self.rate))
 
 
-class Duplicate(_Share, frozen=True):
-    """A share of the messages arrives twice, the second copy later (a retransmission whose original was not lost)."""
+class _Late(_Share, frozen=True):
+    """A share of the messages, or their copies, comes late: by `seconds`, or by some milliseconds if that is 0."""
+
+    seconds: float = 0.0
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if not 0.0 <= self.seconds < float("inf"):
+            raise ValueError(f"seconds is {self.seconds!r}: it must not be negative, and finite")
+
+    def _said(self) -> str:
+        return super()._said() + (f", {self.seconds:g} s late" if self.seconds else "")
+
+
+class Duplicate(_Late, frozen=True):
+    """A share of the messages arrives twice, the second copy later (a retransmission whose original was not lost).
+
+    The copy comes 1 to 21 ms after the original, plus `seconds`.
+    """
 
     def trouble(self) -> Trouble:
         """Duplication."""
-        return Trouble(noise=Noise(duplicate=self.rate))
+        return Trouble(noise=Noise(duplicate=self.rate), copy_delay=self.seconds)
 
 
-class Reorder(_Share, frozen=True):
-    """A share of the messages is held back, and overtaken by what is sent after them (several routes, several connections)."""
+class Reorder(_Late, frozen=True):
+    """A share of the messages is held back, and overtaken by what is sent after them (several routes, several connections).
+
+    They are held back for `seconds`, or for 2 to 50 ms if that is 0.
+    """
 
     def trouble(self) -> Trouble:
         """Reordering."""
+        if self.seconds:
+            return Trouble(stragglers=self.rate, straggler_delay=self.seconds)
         return Trouble(noise=Noise(reorder=self.rate))
 
 

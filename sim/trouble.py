@@ -21,19 +21,28 @@ __all__ = ["LinkTrouble", "Trouble"]
 
 class Trouble(msgspec.Struct, frozen=True):
     """What one fault does to a link: seconds of delay, noise, bytes per second, the share of messages that it corrupts, and whether
-    messages are held until it ends."""
+    messages are held until it ends.
+
+    Second copies of messages come `copy_delay` seconds later than usual.  The share `stragglers` of the messages takes `straggler_delay`
+    seconds longer than the others.
+    """
 
     delay: float = 0.0
     noise: Noise = Noise()
     bytes_per_second: float = inf
     hold: bool = False
     corrupt: float = 0.0
+    copy_delay: float = 0.0
+    stragglers: float = 0.0
+    straggler_delay: float = 0.0
 
 
 class LinkTrouble:
     """All the trouble of one link.  `held` are messages that wait to be released, with their sender's index and count of sends."""
 
-    __slots__ = ("_busy", "_noise", "_troubles", "corrupt", "delay", "held", "hold", "noise", "rate")
+    __slots__ = (
+        "_busy", "_noise", "_troubles", "copy_delay", "corrupt", "delay", "held", "hold", "noise", "rate", "straggler_delay", "stragglers",
+    )  # fmt: skip
 
     def __init__(self, noise: Noise) -> None:
         self._noise = noise
@@ -67,6 +76,9 @@ class LinkTrouble:
         self.rate = min((trouble.bytes_per_second for trouble in some), default=inf)
         self.hold = any(trouble.hold for trouble in some)
         self.corrupt = max((trouble.corrupt for trouble in some), default=0.0)
+        self.copy_delay = max((trouble.copy_delay for trouble in some), default=0.0)
+        self.stragglers = max((trouble.stragglers for trouble in some), default=0.0)
+        self.straggler_delay = max((trouble.straggler_delay for trouble in some), default=0.0)
         noise = self._noise
         for trouble in some:
             noise = _both(noise, trouble.noise)

@@ -11,13 +11,18 @@ from killpoint.properties import Linearizable, Register
 
 
 async def store(host: Host) -> None:
-    """One server, so every answer is right."""
-    value = None
+    """One server, so every answer is right.  A write with a ticket is carried out once, however often it is delivered."""
+    value, done = None, set()
     while True:
         message = await host.receive()
         match message.body:
             case ("write", new):
                 value = new
+                message.reply("ok")
+            case ("write", new, ticket):
+                if ticket not in done:
+                    done.add(ticket)
+                    value = new
                 message.reply("ok")
             case ("read",):
                 message.reply(value)
@@ -35,7 +40,7 @@ class OneServer(Scenario):
 
     @operation(value=st.integers(1, 9))
     async def write(self, client: Client, value: int) -> None:
-        await client.request("n1", ("write", value), timeout=1)
+        await client.request("n1", ("write", value, client.random.getrandbits(64)), timeout=1)
 
     @operation()
     async def read(self, client: Client) -> object:

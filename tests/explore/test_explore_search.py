@@ -133,7 +133,7 @@ def test_a_kill_that_loses_a_write_shrinks_to_write_kill_read() -> None:
 async def computes_once_told(host: Host) -> None:
     while True:
         message = await host.receive()
-        while message.body == ("write", 5):
+        while message.body[:2] == ("write", 5):
             pass
         message.reply(None)
 
@@ -228,12 +228,12 @@ async def hasty(host: Host) -> None:
         if message.body == ("read",):
             message.reply(value)
             continue
-        _, value = message.body
+        value = message.body[1]
         message.reply("ok")
         await trio.sleep(0.002)
         await host.disk.write("value", b"%d" % value)
         await host.disk.fsync("value")
-        await host.disk.fsync_folder("")
+        await host.disk.fsync_directory()
 
 
 class Hasty(OneServer):

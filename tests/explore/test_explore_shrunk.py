@@ -46,7 +46,7 @@ async def early(host: Host) -> None:
             match message.body:
                 case ("read",):
                     message.reply(value)
-                case ("write", int(new)):
+                case ("write", int(new), _):
                     value = new
                     nursery.start_soon(keep, message, new)
 

@@ -72,5 +72,6 @@ def test_the_census_tells_what_is_crossed_while_a_leader_is_replaced_and_by_its_
 
 
 def test_many_schedules_replace_leaders_again_and_again() -> None:
-    blows = [[a.fault for a in generate(CivicTrust, 3, number).actions if isinstance(a, Inject)] for number in range(200)]
+    schedules = [generate(CivicTrust, 3, number) for number in range(200)]
+    blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # not those that last throughout
     assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 15

@@ -41,6 +41,21 @@ def test_what_was_never_synced_may_be_lost_or_kept():
     assert distinct(outcomes(prepare)) == [{}, {"a": b""}, {"a": b"x"}]
 
 
+def test_lengths_and_names_may_survive_without_their_data():
+    disk = DiskImage()
+    for path in ("log", "emptied", "old"):
+        disk.write(path, 0, b"synced")
+    disk.sync_all()
+    disk.write("log", 0, b"SY")
+    disk.write("log", None, b"new")
+    disk.truncate("emptied", 0)
+    disk.write("emptied", None, b"new")
+    disk.write("draft", 0, b"draft")
+    disk.rename("draft", "old")
+    assert after(disk, "zeros") == {"log": b"synced\0\0\0", "emptied": bytes(3), "old": bytes(5)}
+    assert disk.durable() == after(disk, "zeros") == after(disk, "none"), "nothing is pending any more"
+
+
 def test_a_synced_file_without_a_synced_name_is_lost():
     def prepare(disk):
         disk.write("a", 0, b"x")
@@ -321,7 +336,7 @@ def test_after_a_power_loss_the_disk_goes_on_from_what_it_kept():
 
 
 @settings(STEADY)
-@given(st.text(max_size=20) | st.from_regex(r"(none|all|prefix|subset|units|unit)(:[-+ 0-9,_a-f]*)?", fullmatch=True))
+@given(st.text(max_size=20) | st.from_regex(r"(none|all|zeros|prefix|subset|units|unit)(:[-+ 0-9,_a-f]*)?", fullmatch=True))
 @example("subset:" + "9" * 60)
 @example("prefix:" + "9" * 5000)
 @example("units:1,,2")
@@ -330,14 +345,14 @@ def test_after_a_power_loss_the_disk_goes_on_from_what_it_kept():
 def test_every_text_says_what_to_keep_or_is_refused_by_a_sentence(keep):
     disk = DiskImage()
     disk.write("a", 0, b"x" * 2000)
-    if re.fullmatch(r"none|all|(prefix|subset):\d{1,18}|units:(\d{1,18}(,\d{1,18})*)?", keep, re.ASCII):
+    if re.fullmatch(r"none|all|zeros|(prefix|subset):\d{1,18}|units:(\d{1,18}(,\d{1,18})*)?", keep, re.ASCII):
         word, numbers = parse_keep(keep)
         again = f"{word}:{','.join(map(str, numbers))}" if ":" in keep else word
         assert parse_keep(again) == (word, numbers)
         assert 0 <= disk.power_loss(keep)[0] <= 5
     else:
         for refuses in (parse_keep, disk.power_loss):
-            with pytest.raises(ValueError, match="does not say what a power loss keeps: none, all, prefix:N, ") as caught:
+            with pytest.raises(ValueError, match="does not say what a power loss keeps: none, all, zeros, prefix:N, ") as caught:
                 refuses(keep)
             assert len(str(caught.value)) < 400
         assert disk.pending == 5

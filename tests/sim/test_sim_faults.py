@@ -74,7 +74,7 @@ def test_mixes_draw_faults_of_their_kind(kind):
     if kind != "compromise-key":
         assert {fault.target for fault in drawn} == {"n1", "n2", "n3", "leader"}
     if kind == "power-loss":
-        assert {fault.keep.partition(":")[0] for fault in drawn} == {"none", "all", "prefix", "subset"}
+        assert {fault.keep.partition(":")[0] for fault in drawn} == {"none", "zeros", "prefix", "subset"}
     if kind == "partition":
         assert {fault.shape for fault in drawn} == {"isolate", "inbound", "outbound", "halves"}
 
@@ -209,4 +209,4 @@ def test_generated_schedules_only_name_what_the_scenario_has():
     for number in range(30):
         for action in generate(Register, 3, number).actions:
             target = getattr(getattr(action, "fault", None), "target", None)
-            assert target in (None, "any", "n1", "n2", "n3", "leader")
+            assert target in (None, "any", "all", "n1", "n2", "n3", "leader")

@@ -105,6 +105,28 @@ def test_reordering_lets_later_messages_overtake():
     assert numbers != sorted(numbers)
 
 
+def test_a_late_copy_comes_as_late_as_it_says_and_the_original_on_time():
+    heard = between(heard_under(Duplicate(target="n1", rate=1.0, seconds=0.3, duration=0.5)), "n1", "n2")
+    assert [number for number, lag in heard if lag == 0.001] == list(range(100))
+    copies = {number: lag for number, lag in heard if lag != 0.001}
+    assert sorted(copies) == list(range(10, 60))
+    assert 0.302 <= min(copies.values()) < max(copies.values()) <= 0.322
+
+
+def test_a_share_of_the_messages_is_held_back_as_long_as_it_says_and_the_others_not_at_all():
+    heard = between(heard_under(Reorder(target="n1", rate=0.5, seconds=0.3, duration=0.5)), "n1", "n2")
+    assert sorted(number for number, _ in heard) == list(range(100))
+    assert {lag for _, lag in heard} == {0.001, 0.301}
+    assert 12 < sum(lag == 0.301 for _, lag in heard) < 37
+
+
+@pytest.mark.parametrize("kind", [Duplicate, Reorder])
+@pytest.mark.parametrize("wrong", [{"seconds": -1.0}, {"seconds": float("nan")}, {"seconds": float("inf")}, {"rate": 2.0}])
+def test_impossible_lateness_is_refused(kind, wrong):
+    with pytest.raises(ValueError, match=f"{next(iter(wrong))} is "):
+        kind(target="n1", **wrong)
+
+
 def test_a_narrow_link_is_a_queue():
     lags = dict(between(heard_under(Throttle(target="n1", bytes_per_second=5_000.0, duration=0.5)), "n1", "n2"))
     waits = [lags[number] for number in range(10, 59)]

@@ -1,0 +1,67 @@
+"""In some schedules messages, or second copies of them, come long after their time."""
+
+from math import inf
+from random import Random
+
+import trio
+from explore_scenarios import OneServer
+
+from killpoint import faults, operation, unique
+from killpoint.explore.campaign import search
+from killpoint.explore.catalog import with_faults
+from killpoint.explore.generate import STRAGGLING, generate
+from killpoint.explore.shrink import shrink
+from killpoint.explore.size import noisy
+from killpoint.explore.stragglers import LEAST, MOST, stragglers
+from killpoint.sim.faults import Duplicate, Reorder
+from killpoint.sim.schedule import Inject
+
+
+def late_faults(scenario):
+    schedules = [generate(scenario, 3, number) for number in range(120)]
+    injected = [action.fault for schedule in schedules for action in schedule.actions if isinstance(action, Inject)]
+    return [fault for fault in injected if isinstance(fault, Duplicate | Reorder)]
+
+
+def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
+    found = late_faults(OneServer)
+    assert 120 / STRAGGLING / 2 < len(found) < 120 / STRAGGLING * 2
+    assert {type(fault) for fault in found} == {Duplicate, Reorder}
+    assert all(LEAST <= fault.seconds <= MOST for fault in found)
+
+
+def test_nothing_straggles_where_other_faults_or_none_were_chosen():
+    assert late_faults(with_faults(OneServer, "kill")) == []
+    assert late_faults(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()})) == []
+
+
+def test_a_short_calm_phase_limits_how_late_stragglers_are():
+    assert max(stragglers(("a", "b"), 3.0, 0.3, Random(number)).fault.seconds for number in range(50)) == 0.1
+
+
+async def remembers_briefly(host):
+    """A register that recognises a repeated write for 50 ms, which is enough for the copies that noise makes."""
+    value, seen = None, {}
+    while True:
+        message = await host.receive()
+        if message.body[0] == "write" and trio.current_time() - seen.get(message.body, -inf) > 0.05:
+            value, seen[message.body] = message.body[1], trio.current_time()
+        message.reply(value if message.body[0] == "read" else None)
+
+
+class BriefMemory(OneServer):
+    hosts = {"n1": remembers_briefly}  # noqa: RUF012  # read only
+    faults = faults.partitions()  # which cannot strike one server
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request("n1", ("write", value), timeout=1.0)
+
+
+def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_how_late():
+    record = search(BriefMemory, seed=0, examples=200)
+    small = shrink(BriefMemory, record).schedule
+    (fault,) = (action.fault for action in small.actions if isinstance(action, Inject))
+    assert isinstance(fault, Duplicate)
+    assert fault.seconds >= LEAST
+    assert (len(small.actions), noisy(small)) == (4, False)
