@@ -2,11 +2,11 @@
 
     python benchmarks/track_record.py [--scenario NAME]... [--seeds 10] [--shrink N] [--seconds 300] [--minutes M] [--page] [MUTANT ...]
 
-Without names it takes all mutants of all installed scenarios, which are many hours of work, so it is done in pieces.  Each hunt is a
-mutant under one seed, and is written to the folder `--keep` when it has found something, and again when that has been shrunk.  Ctrl-C,
-`--minutes` and a crash lose no more than the hunts in progress, and the same command goes on from there; other names, scenarios and
-seeds add to the same table.  It is printed each time, from all that the folder has, and says what is missing.  `--page` writes it into
-the document, too.
+Without names it takes all mutants of all installed scenarios and of the guide's examples (`guide_mutants.py`).  That is hours of work, so
+it can be done in pieces.  Each hunt is a mutant under one seed, and is written to the folder `--keep` when it has found something, and
+again when that has been shrunk.  Ctrl-C, `--minutes` and a crash lose no more than the hunts in progress, and the same command goes on from
+there; other names, scenarios and seeds add to the same table.  It is printed each time, from all that the folder has, and says what is
+missing.  `--page` writes it into the document, too.
 
 What a generator was tuned on says little about what it will find.  So the table has two halves: the mutants at which somebody looked
 while tuning, listed in `TUNED`, and all others.  Whoever tunes with another one adds it there.
@@ -25,14 +25,16 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from pathlib import Path
+from typing import TypeAlias
 
 import msgspec
+from guide_mutants import EXAMPLES
 from rich.console import Console
 from rich.progress import Progress
 
 from killpoint.cli.scenarios import installed
 from killpoint.explore.campaign import search
-from killpoint.explore.catalog import find_scenario
+from killpoint.explore.catalog import find_scenario, reference_to
 from killpoint.explore.finding import LIMIT
 from killpoint.explore.generate import crossings, generate
 from killpoint.explore.shrink import Shrinker
@@ -71,8 +73,17 @@ TUNED = {
         *("answer-before-fsync", "fsync-retried", "leftover-trusted", "log-cut-before-archive", "recovery-not-idempotent"),
         *("compaction-forgets-late-commits", "deadline-after-commit", "undecided-is-aborted"),
     ),
+    "guide-store": (
+        *("answer-before-sync", "name-not-synced", "recovery-not-synced", "torn-line-not-expected", "torn-tail-kept"),
+        *("put-applied-twice", "only-last-put-remembered", "puts-forgotten-on-restart"),
+    ),
+    "guide-jobs": ("only-last-request-remembered",),
+    "guide-service": ("written-in-place",),
 }
 """By scenario: the mutants that the generator was tuned with."""
+
+Mutants: TypeAlias = dict[str, dict[str, int]]
+"""By scenario and mutant: the number of actions of the minimal trigger."""
 
 
 class Hunt(msgspec.Struct):
@@ -117,25 +128,32 @@ def hunt(kept: Path, wanted: Hunt, limits: Limits, *, shrinks: bool, again: bool
 
     `again` shrinks once more.
     """
-    scenario = find_scenario(wanted.scenario)
+    scenario, mutant = subject(wanted, kept.parent / "programs")
     result = before(kept)
     record: Record | None = None
     if result is None or not enough(result, limits):
-        result, record = explored(scenario, wanted, limits)
+        result, record = explored(scenario, mutant, wanted, limits)
         write_whole(kept, [msgspec.json.encode(result), b"\n"])
     if result.found and shrinks and (again or not result.shrunk):
         # The n-th schedule of a seed is always the same.
-        record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=result.mutant), scenario)
+        record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=mutant), scenario)
         if record.failure is None:
             raise RuntimeError(f"{kept} is of other code: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
         began = time.process_time()
         smaller = Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink()
         result.shrink_seconds = time.process_time() - began
-        codec.write(kept.parent / "shrunk" / kept.name, smaller.schedule)
+        codec.write(kept.parent / "shrunk" / kept.name, smaller.schedule.replace(scenario=reference_to(scenario)))
         result.shrunk, result.actions, result.shrink_runs = True, smaller.actions, smaller.runs
         result.overrides = len(smaller.schedule.overrides) + bool(smaller.schedule.noise)  # what is drawn counts as one
         write_whole(kept, [msgspec.json.encode(result), b"\n"])
     return result
+
+
+def subject(wanted: Hunt, folder: Path) -> tuple[type[Scenario], str | None]:
+    """The scenario to explore, and the mutant to plant in it.  An example of the guide is written to `folder` with its bug in it."""
+    if wanted.scenario in EXAMPLES:
+        return EXAMPLES[wanted.scenario].load(wanted.mutant, folder), None
+    return find_scenario(wanted.scenario), wanted.mutant
 
 
 def before(kept: Path) -> Hunt | None:
@@ -148,7 +166,7 @@ def enough(result: Hunt, limits: Limits) -> bool:
     return bool(result.found) or result.schedules >= limits.examples or result.seconds >= limits.seconds
 
 
-def explored(scenario: type[Scenario], wanted: Hunt, limits: Limits) -> tuple[Hunt, Record | None]:
+def explored(scenario: type[Scenario], mutant: str | None, wanted: Hunt, limits: Limits) -> tuple[Hunt, Record | None]:
     """Explore until the first failure."""
     result = Hunt(wanted.scenario, wanted.mutant, wanted.seed, code())
     crossings(scenario)  # once for all hunts of a process
@@ -160,7 +178,7 @@ def explored(scenario: type[Scenario], wanted: Hunt, limits: Limits) -> tuple[Hu
     def late() -> bool:
         return time.process_time() - began >= limits.seconds
 
-    record = search(scenario, seed=wanted.seed, examples=limits.examples, mutant=wanted.mutant, each=count, stop=late)
+    record = search(scenario, seed=wanted.seed, examples=limits.examples, mutant=mutant, each=count, stop=late)
     result.seconds = time.process_time() - began
     if record is not None and record.failure is not None:
         result.found = record.failure.name
@@ -238,15 +256,15 @@ def row(scenario: str, mutant: str, hunts: Sequence[Hunt], minimal: int) -> str:
     )
 
 
-def half(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[str]:
+def half(scenarios: Mutants, hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[str]:
     """The table of the mutants that were used for tuning, or of those that were not, and its sum."""
     rows, medians, seeds, successes = [], [], 0, 0
-    for name, scenario in scenarios.items():
-        for mutant in sorted(scenario.mutants):
+    for name, mutants in scenarios.items():
+        for mutant, minimal in sorted(mutants.items()):
             if (mutant in TUNED.get(name, ())) != tuned:
                 continue
             own = [hunt for hunt in hunts if (hunt.scenario, hunt.mutant) == (name, mutant)]
-            rows.append(row(name, mutant, own, scenario.mutant(mutant).minimal))
+            rows.append(row(name, mutant, own, minimal))
             medians += [statistics.median(hunt.seconds for hunt in own)] if own else []
             seeds, successes = seeds + len(own), successes + sum(bool(hunt.found) for hunt in own)
     yield from (*HEAD, *rows, "")
@@ -254,20 +272,16 @@ def half(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], *, tuned: 
         yield f"Found in {successes:,} of {seeds:,} hunts; the median of the medians is {statistics.median(medians):.1f} s."
 
 
-def shrinking(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt]) -> Iterator[str]:
+def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
     """The table that sums up shrinking; it names every find and mutant that misses an aim."""
     shrunk = [hunt for hunt in hunts if hunt.shrunk and hunt.scenario in scenarios]
     if not shrunk:
         yield "Nothing has been shrunk yet."
         return
-    sizes: dict[tuple[str, str | None], list[int]] = {}
+    sizes: dict[tuple[str, str], list[int]] = {}
     for hunt in shrunk:
-        sizes.setdefault((hunt.scenario, hunt.mutant), []).append(hunt.actions)
-    above = [
-        f"{name} `{mutant}`"
-        for (name, mutant), actions in sizes.items()
-        if statistics.median(actions) > 2 * scenarios[name].mutant(mutant).minimal
-    ]
+        sizes.setdefault((hunt.scenario, hunt.mutant or ""), []).append(hunt.actions)
+    above = [f"{name} `{mutant}`" for (name, mutant), left in sizes.items() if statistics.median(left) > 2 * scenarios[name][mutant]]
 
     def named(some: Iterable[Hunt]) -> str:
         return ", ".join(f"{hunt.scenario} `{hunt.mutant}` (seed {hunt.seed})" for hunt in some) or "none"
@@ -291,7 +305,7 @@ def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
         yield f"- `{name}`: {sum(hunt.schedules for hunt in own):,} schedules, {said}" if own else f"- `{name}`: not explored yet"
 
 
-def page(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], limits: Limits) -> str:
+def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits) -> str:
     """The whole document."""
     others = sum(hunt.code != code() for hunt in hunts)
     planted = [hunt for hunt in hunts if hunt.mutant is not None]
@@ -329,6 +343,14 @@ def page(scenarios: dict[str, type[Scenario]], hunts: Sequence[Hunt], limits: Li
     return "\n".join(lines)
 
 
+def catalog() -> tuple[Mutants, dict[str, str]]:
+    """All mutants that can be hunted, and the reason for each installed scenario that cannot be loaded."""
+    scenarios, missing = installed()
+    bundled = {name: {mutant: scenario.mutant(mutant).minimal for mutant in scenario.mutants} for name, scenario in scenarios.items()}
+    guide = {name: {mutant: bug.minimal for mutant, bug in example.mutants.items()} for name, example in EXAMPLES.items()}
+    return bundled | guide, missing
+
+
 def main() -> int:
     """Hunt, and show the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -346,7 +368,7 @@ def main() -> int:
     parser.add_argument("mutants", nargs="*", help="only these (default: all, and the systems without one)")
     options = parser.parse_args()
     options.keep.mkdir(parents=True, exist_ok=True)
-    scenarios, missing = installed()
+    scenarios, missing = catalog()
     for name, why in missing.items():
         print(f"{name} is left out: {why}", file=sys.stderr)
     limits = Limits(options.examples, options.seconds)
@@ -356,9 +378,9 @@ def main() -> int:
         pending = [
             Hunt(name, mutant, seed)
             for seed in range(options.seeds)  # every mutant once before any is hunted twice: a piece says something of all
-            for name, scenario in scenarios.items()
+            for name, mutants in scenarios.items()
             if name in (options.scenario or scenarios)
-            for mutant in ([None] if clean else sorted(scenario.mutants))
+            for mutant in ([None] if clean else sorted(mutants))
             if not options.mutants or mutant in options.mutants
         ]
         kept = {(hunt.scenario, hunt.mutant, hunt.seed): hunt for hunt in all_of(options.keep)}
