@@ -4,6 +4,7 @@ and the specification of one's own catch what they are for."""
 from __future__ import annotations
 
 import re
+import runpy
 import sys
 from functools import reduce
 from pathlib import Path
@@ -108,6 +109,14 @@ def test_the_planted_bug_is_found(corrected: type[Scenario]) -> None:
     assert record is not None
     assert record.failure is not None
     assert record.failure.name in ("Durable(put)", "Linearizable(KeyValue)")
+
+
+def test_every_bug_of_the_track_record_can_still_be_planted_in_the_guides_examples() -> None:
+    for example in runpy.run_path(str(ROOT / "benchmarks" / "guide_mutants.py"))["EXAMPLES"].values():
+        programs = {example.source(mutant) for mutant in (None, *example.mutants)}
+        assert len(programs) == 1 + len(example.mutants)
+        for program in programs:
+            compile(program, example.files[-1], "exec")
 
 
 def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str]) -> type[Scenario]:

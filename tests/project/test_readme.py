@@ -109,7 +109,7 @@ def test_what_the_readme_shows_is_what_its_schedule_does(tmp_path: Path) -> None
     scenario = find_scenario(f"{tmp_path / name}:ReplicatedRegister")
     (transcript,) = [block for block in blocks("console", README) if "Linearizable(Register) fails: " in block]
     seed = int(transcript.partition("noise 0; seed ")[2].partition(":")[0])
-    write, read = Call(0.0, "c1", "write", {"value": 1}), Call(0.1, "c1", "read", {"replica": "n2"})
+    write, read = Call(0.0, "c1", "write", {"value": 1}), Call(0.3, "c1", "read", {"replica": "n3"})
     record = run(Schedule(f"{name}:ReplicatedRegister", seed, (write, Inject(0.0, Partition(target="n1")), read)), scenario, trace=True)
     told = failure_lines(record)
     assert [line for line in reason(transcript) if not line.startswith("Shrunk")] == told[: told.index(f"Schedule (noise 0; seed {seed}):")]
