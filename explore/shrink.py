@@ -51,7 +51,7 @@ from ..sim.faults import Kill, PowerLoss
 from ..sim.record import Record, Strike
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from ..sim.session import Session, run
+from ..sim.session import LINGER, Session, run
 from ..sim.trace import TraceEvent
 from .arming import armed_late
 from .census import Crossing, crossed
@@ -298,6 +298,7 @@ class Shrinker(Trials):
     def _look_closely(self) -> None:
         """What is worth its runs only where few actions are left."""
         self._tell_noise()
+        self._wait_without_idle()
         self._strike_earlier()
         self._anchor()
         self._release()
@@ -342,6 +343,12 @@ class Shrinker(Trials):
         """Actions that did nothing, and those after the violation, go."""
         while self._try(self._now.replace(actions=without_idle(self._kept))):
             pass
+
+    def _wait_without_idle(self) -> None:
+        """An action that did nothing may still put off the calm phase; then it goes, and the schedule says when that begins."""
+        actions = self._now.actions
+        if len(busy := without_idle(self._kept)) < len(actions):
+            self._try(self._now.replace(actions=busy, calm_at=max(round(actions[-1].at + LINGER, 6), self._now.calm_at)))
 
     def _soften(self) -> None:
         """Among few actions, a power loss that lost nothing becomes a kill; this is done early, in case the time runs out."""
@@ -651,6 +658,7 @@ class Shrinker(Trials):
 
     def _simplify(self) -> None:
         """Simpler settings, then each action as simple as it can be."""
+        self._try(self._now.replace(calm_at=0.0))
         for name, values in self._scenario.settings.items():
             self._try(self._now.replace(settings={**self._now.settings, name: values[0]}))
         for place in range(len(self._now.actions)):

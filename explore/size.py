@@ -56,7 +56,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     return (
         load(schedule),
         sum(schedule.settings.get(name, values[0]) != values[0] for name, values in scenario.settings.items()),
-        sum(_details(action) for action in faults),
+        sum(_details(action) for action in faults) + bool(schedule.calm_at),
         len({call.client for call in calls}),
         sum(clients.index(call.client) for call in calls if call.client in clients),
         sum(_digits(action.at) for action in schedule.actions) + sum(map(_fault_digits, faults)),

@@ -16,7 +16,7 @@ from ..properties.verdict import Status, verdict_of
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
-from ..sim.session import LINGER, Session, run
+from ..sim.session import Session, run
 
 __all__ = ["Spent", "Trials"]
 
@@ -139,7 +139,7 @@ def _stopped_before_calm(schedule: Schedule, scenario: type[Scenario]) -> Record
         with session.world.drive:
             for action in schedule.actions:
                 session.apply(action)
-            session.world.advance(LINGER)
+            session.linger()
         return session.finish() if session.stopped else None
     finally:
         session.close()

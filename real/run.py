@@ -244,7 +244,7 @@ class _RealRun:
                 self._strike(number, action)
             else:
                 self._arm(number, action)
-        await self._until(self.world.now + LINGER)
+        await self._until(max(self.world.now + LINGER, self.schedule.calm_at))
 
     async def _until(self, time: float) -> None:
         while True:
@@ -311,7 +311,7 @@ class _RealRun:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
-        if any(strike.struck for strike in self.strikes) and lasting(world.as_world()):
+        if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and lasting(world.as_world())):
             self.calmed = world.now
         index = world.incident("calm")
         for number, action in self.waiting.items():

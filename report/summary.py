@@ -25,7 +25,7 @@ _MEANINGS = {
     "info": "info: nobody knows whether the operation happened",
 }
 """What columns mean, told below a table in which they are not empty."""
-FEWER = "in fewer runs than there are: what must happen in the end is only asked where faults left a quorum"
+FEWER = "in fewer runs than there are: what must happen in the end is only asked where faults left a quorum and nothing else failed"
 _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOWN: "bold yellow"}
 
 

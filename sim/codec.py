@@ -54,7 +54,7 @@ __all__ = [
 
 FORMAT = "killpoint.schedule/1"
 _NOTES = ("failure", "made_by", "code")
-_FIELDS = ("format", "scenario", "mutant", "seed", "budget", "uptime", "settings", "noise", "overrides", "actions", *_NOTES)
+_FIELDS = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_DEPTH = 50
@@ -103,6 +103,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         "seed": schedule.seed,
         "budget": schedule.budget,
         **({"uptime": schedule.uptime} if schedule.uptime else {}),
+        **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
     }
@@ -258,6 +259,7 @@ class _Decoder:
             mutant=self._field(document, "mutant", str, "") or None,
             budget=self._field(document, "budget", str, "quorum-safe"),
             uptime=self._field(document, "uptime", int, 0),
+            calm_at=self._field(document, "calm_at", float, 0.0),
         )
         if schedule.budget not in ("quorum-safe", "unlimited"):
             raise self.fail(f"budget {schedule.budget!r} is neither quorum-safe nor unlimited", "budget")
@@ -265,6 +267,8 @@ class _Decoder:
             raise self.fail("the seed must fit into 64 bits", "seed")
         if not 0 <= schedule.uptime <= MAX_UPTIME:
             raise self.fail(f"an uptime of {schedule.uptime} s: it must be from 0 to {MAX_UPTIME:,}", "uptime")
+        if not 0 <= schedule.calm_at < 1e9:
+            raise self.fail(f"calm_at is {schedule.calm_at} s, which is no virtual time of a run", "calm_at")
         for name, amount in msgspec.structs.asdict(schedule.noise).items():
             if not 0 <= amount < 1e6:
                 raise self.fail(f"noise {name} must be a small number, not {amount}", "noise")

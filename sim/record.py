@@ -88,7 +88,7 @@ class Record(msgspec.Struct, frozen=True):
     asked: Mapping[int, tuple[str, ...]] = {}
     """Which hosts of the system each call sent something to, by its position, if there are several; known only with a trace."""
     calmed: float | None = None
-    """When all faults ended at once, if that changed anything: some lasted still, or hosts were down, paused or cut off."""
+    """When all faults ended at once, if the schedule sets that time or it changed anything: some lasted still, or hosts were impaired."""
     changed: Mapping[str, Value] = {}
     """Settings that are not what the scenario has first, and so what a schedule of nothing but the actions would not have."""
 

@@ -135,6 +135,8 @@ class Schedule(msgspec.Struct, frozen=True):
     is `quorum-safe` (faults beyond what the system promises to survive do nothing) or `unlimited`.  `uptime` is for how many seconds, at
     most, machines have been on when the run begins, each for another time; with 0 the monotonic clocks of all hosts are one, which no
     reboot resets, as in schedules that were filed before there was this field.
+
+    All faults end one virtual second after the last action, or at the time `calm_at` if that is later.
     """
 
     scenario: str
@@ -146,6 +148,7 @@ class Schedule(msgspec.Struct, frozen=True):
     mutant: str | None = None
     budget: str = "quorum-safe"
     uptime: int = 0
+    calm_at: float = 0.0
 
     def replace(self, **changes: object) -> Schedule:
         """A copy with some fields changed."""

@@ -85,6 +85,7 @@ class Session:
         mutant: str | None = None,
         budget: str = "quorum-safe",
         uptime: int = UPTIME,
+        calm_at: float = 0.0,
         reference: str | None = None,
         trace: bool = False,
         keep_noise: bool = False,
@@ -108,6 +109,7 @@ class Session:
             mutant=mutant,
             budget=budget,
             uptime=uptime,
+            calm_at=calm_at,
         )
         self._changed = {name: value for name, value in chosen.items() if name not in usual or value != usual[name]}
         self._actions: list[Action] = []
@@ -180,6 +182,7 @@ class Session:
             mutant=schedule.mutant,
             budget=schedule.budget,
             uptime=schedule.uptime,
+            calm_at=schedule.calm_at,
             reference=reference or schedule.scenario,
             trace=trace,
             keep_noise=keep_noise,
@@ -381,9 +384,13 @@ class Session:
             with self.world.drive:
                 self._calm_down()
 
+    def linger(self) -> None:
+        """Go on from the last action to the moment at which all faults end."""
+        self.world.advance(max(LINGER, self._header.calm_at - self.world.now))
+
     def _calm_down(self) -> None:
         world = self.world
-        world.advance(LINGER)
+        self.linger()
         if self.stopped:
             return
         for machine in world.machines.values():
@@ -391,7 +398,7 @@ class Session:
         for number, action in self._waiting.items():
             self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.index))
         self._waiting.clear()
-        if any(one.struck for one in self._strikes) and lasting(world):
+        if self._header.calm_at or (any(one.struck for one in self._strikes) and lasting(world)):
             self._calmed = world.now
         world.incident("calm")
         world.noise.calm()

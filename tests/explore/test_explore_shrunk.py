@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from pathlib import Path
 from typing import ClassVar
 
 import pytest
 import trio
 from explore_scenarios import Forgetful, OneServer, Rough
 
-from killpoint import Host, faults
+from killpoint import Client, Host, faults, operation
 from killpoint.explore.census import Crossing
 from killpoint.explore.endings import ending
 from killpoint.explore.generate import generate
@@ -17,6 +18,8 @@ from killpoint.explore.idle import without_idle
 from killpoint.explore.shrink import Shrunk, shrink
 from killpoint.explore.size import load, size
 from killpoint.explore.stories import faults_for, other_moments, other_times, slow_parts, slowed, troubled
+from killpoint.report.text import run_lines
+from killpoint.sim import codec
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Delay, Kill, Loss, Pause, PowerLoss, SlowDisk
 from killpoint.sim.host import Message
@@ -87,6 +90,38 @@ def test_a_power_loss_that_loses_nothing_becomes_a_kill_and_what_never_struck_go
     assert [type(action.fault) for action in shrunk.schedule.actions if isinstance(action, Inject)] == [Kill]
     assert shrunk.actions == 3
     assert_nothing_is_left_to_shrink(shrunk, Forgetful)
+
+
+async def expiring(host: Host) -> None:
+    """Forgets its value after six seconds."""
+    began, value = trio.current_time(), None
+    while True:
+        message = await host.receive()
+        value = message.body[1] if message.body[0] == "write" else value
+        message.reply(value if message.body[0] == "read" and trio.current_time() - began < 6.0 else None)
+
+
+class Expiring(OneServer):
+    """Only the final read looks."""
+
+    hosts: ClassVar = {"n1": expiring}
+    faults = faults.FaultMix()
+
+    @operation(final=True)
+    async def read(self, client: Client) -> object:
+        return await client.request("n1", ("read",), timeout=1)
+
+
+def test_an_action_that_did_nothing_but_put_off_the_end_gives_way_to_the_time_of_the_end(tmp_path: Path) -> None:
+    idle = Inject(2.5, Kill(target="n1"), Boundary("n1", "disk:fsync"))
+    assert run(Schedule("it", 1, (WRITE,)), Expiring).failure is None
+    shrunk = shrink(Expiring, failing(Schedule("it", 1, (WRITE, idle)), Expiring))
+    assert [type(action) for action in shrunk.schedule.actions] == [Call]
+    assert shrunk.schedule.calm_at == 3.5
+    assert run_lines(shrunk.record)[-1].split() == ["3.500", "s", "all", "faults", "end"]
+    codec.write(tmp_path / "it.json", shrunk.schedule)
+    assert run(codec.read(tmp_path / "it.json").schedule, Expiring).digest == shrunk.record.digest
+    assert_nothing_is_left_to_shrink(shrunk, Expiring)
 
 
 # -- noise --------------------------------------------------------------------------------------------

@@ -136,6 +136,7 @@ WRONG = [
     ('"duration": 1.0', '"duration": Infinity', 16, "action 1"),
     ('"seed": 7', '"seed": 7 7', 5, "not JSON"),
     ('"seed": 7', '"sed": 7', 5, "'sed'"),
+    ('"budget": "quorum-safe"', '"calm_at": -1', 6, "calm_at is -1.0 s, which is no virtual time of a run"),
     ('"budget": "quorum-safe"', '"budget": "lavish"', 6, "budget 'lavish' is neither quorum-safe nor unlimited"),
     ('"settings": {}', '"settings": []', 7, '"settings": Expected `object`'),
     ('"settings": {}', '"settings": {"batch": {}}', 7, "an object cannot stand for a value"),
