@@ -60,9 +60,11 @@ _KEPT = {
     "none": "none of what was not synced",
     "all": "all of what was not synced",
     "zeros": "zeros in place of what was not synced",
-    "prefix": "the first {} units not synced",
-    "subset": "half of what was not synced (subset:{})",
-    "units": "only units {} of those not synced",
+    "zeros:1": "zeros in place of the last unit not synced",
+    "zeros:": "zeros in place of the last {} unsynced units",
+    "prefix:": "the first {} units not synced",
+    "subset:": "half of what was not synced (subset:{})",
+    "units:": "only units {} of those not synced",
 }
 
 
@@ -149,8 +151,8 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
 def _fault_at_length(fault: Fault) -> str:
     """`power-loss n1, keeps none of what was not synced`."""
     if isinstance(fault, PowerLoss):
-        form, _, which = fault.keep.partition(":")
-        return f"power-loss {fault.target}, keeps {_KEPT[form].format(which)}"
+        form, colon, which = fault.keep.partition(":")
+        return f"power-loss {fault.target}, keeps {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
     if isinstance(fault, Partition):
         return _SHAPES[fault.shape].format(fault.target)
     return fault.describe()

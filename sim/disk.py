@@ -18,6 +18,7 @@ pending, in units of a 512-byte sector of one write, one truncation, or one dire
 `units:0,2`         exactly these
 `zeros`             the names and lengths of files, but no data: what was appended reads as zeros (a file system that journals
                     only metadata).  This damages a record however short it is
+`zeros:1`           the same, but only the last unit of data is lost: a record has its length and its head, and ends in zeros
 ==================  ==========================================================================================================
 
 Sectors tear independently, so a record that spans two of them can survive in half.  But a kernel writes what its cache holds: with a
@@ -47,7 +48,7 @@ CAPACITY = 128 * 2**20
 """Bytes that a disk holds: a program that fills it finds it full, as it would for real, long before the simulator's memory is."""
 
 
-_KEEP = re.compile(r"none|all|zeros|(prefix|subset):[0-9]{1,18}|units:([0-9]{1,18}(,[0-9]{1,18})*)?")
+_KEEP = re.compile(r"none|all|zeros|(zeros|prefix|subset):[0-9]{1,18}|units:([0-9]{1,18}(,[0-9]{1,18})*)?")
 
 
 class Inode:
@@ -322,7 +323,7 @@ class DiskImage:
                 for start, piece in _sectors(offset, data):
                     if (number, start) in kept:
                         _put(inode.durable, start, piece)
-            if keep == "zeros":
+            if keep.startswith("zeros"):
                 _put(inode.durable, len(inode.cached), None)
             inode.pending.clear()
             inode.holes.clear()
@@ -339,7 +340,8 @@ def parse_keep(keep: str) -> tuple[str, tuple[int, ...]]:
         ValueError: it is none of the forms in the module docstring.
     """
     if not _KEEP.fullmatch(keep):
-        raise ValueError(f"{keep[:60]!r} does not say what a power loss keeps: none, all, zeros, prefix:N, subset:N or units:N,N,...")
+        forms = "none, all, zeros, zeros:N, prefix:N, subset:N or units:N,N,..."
+        raise ValueError(f"{keep[:60]!r} does not say what a power loss keeps: {forms}")
     word, _, rest = keep.partition(":")
     return word, tuple(int(item) for item in rest.split(",") if item)
 
@@ -352,7 +354,9 @@ def _kept(units: Sequence[tuple[int, int, str]], keep: str) -> set[tuple[int, in
     elif word == "all":
         chosen = [True] * len(units)
     elif word == "zeros":
-        chosen = [kind != "data" for _, _, kind in units]
+        data = [place for place, (_, _, kind) in enumerate(units) if kind == "data"]
+        lost = set(data[max(len(data) - numbers[0], 0) :] if numbers else data)
+        chosen = [place not in lost for place in range(len(units))]
     elif word == "prefix":
         chosen = [place < numbers[0] for place in range(len(units))]
     elif word == "units":

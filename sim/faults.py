@@ -124,8 +124,8 @@ class PowerLoss(_Stop, frozen=True):
     """The machine loses power: the process dies, and of what was written but not synced the disk keeps only what `keep` says.
 
     `keep` is `none`, `all`, `prefix:N`, `subset:N` (a pseudo-random half) or `units:N,N,...`, in units of 512-byte sectors and
-    directory operations; or `zeros`: names and lengths survive, and appended data reads as zeros.  Everything that was acknowledged after
-    an fsync must still be there.
+    directory operations.  With `zeros` names and lengths survive, and appended data reads as zeros; with `zeros:N` only its last N units
+    do.  Everything that was acknowledged after an fsync must still be there.
     """
 
     keep: str = "none"
@@ -196,7 +196,8 @@ def power_losses() -> FaultMix:
     """Machines lose power; what the disk keeps is drawn: nothing, lengths without data, a prefix (often all of it) or a random half."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        keep = random.choice(["none", "none", "zeros", f"prefix:{random.randrange(6)}", f"subset:{random.randrange(2**16)}"])
+        units, subset = random.randrange(6), random.randrange(2**16)
+        keep = random.choice(["none", "none", "zeros:1" if units % 2 else "zeros", f"prefix:{units}", f"subset:{subset}"])
         return PowerLoss(target=target_of(random, cast), keep=keep, duration=downtime_of(random))
 
     return FaultMix([("power-loss", draw)])

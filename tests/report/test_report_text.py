@@ -107,6 +107,9 @@ def test_a_schedule_says_what_every_fault_became_and_what_every_override_does() 
     [
         (PowerLoss(target="n1"), "power-loss n1 none", "power-loss n1, keeps none of what was not synced"),
         (PowerLoss(target="n1", keep="all"), "power-loss n1 all", "power-loss n1, keeps all of what was not synced"),
+        (PowerLoss(target="n", keep="zeros"), "power-loss n zeros", "power-loss n, keeps zeros in place of what was not synced"),
+        (PowerLoss(target="n", keep="zeros:1"), "power-loss n zeros:1", "power-loss n, keeps zeros in place of the last unit not synced"),
+        (PowerLoss(target="n", keep="zeros:2"), "power-loss n zeros:2", "power-loss n, keeps zeros in place of the last 2 unsynced units"),
         (PowerLoss(target="n", keep="subset:77"), "power-loss n subset:77", "power-loss n, keeps half of what was not synced (subset:77)"),
         (PowerLoss(target="n1", keep="units:0,2"), "power-loss n1 units:0,2", "power-loss n1, keeps only units 0,2 of those not synced"),
         (Partition(target="n1"), "partition n1 isolate", "partition n1 from all other hosts of the system"),

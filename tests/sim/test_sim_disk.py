@@ -56,6 +56,15 @@ def test_lengths_and_names_may_survive_without_their_data():
     assert disk.durable() == after(disk, "zeros") == after(disk, "none"), "nothing is pending any more"
 
 
+@pytest.mark.parametrize(("keep", "written"), [("zeros:0", 1000), ("zeros:1", 924), ("zeros:2", 412), ("zeros:9", 0), ("zeros", 0)])
+def test_an_append_may_have_its_whole_length_and_end_in_zeros(keep, written):
+    disk = DiskImage()
+    disk.write("log", 0, b"s" * 100)
+    disk.sync_all()
+    disk.write("log", None, b"n" * 1000)
+    assert after(disk, keep) == {"log": b"s" * 100 + b"n" * written + bytes(1000 - written)}
+
+
 def test_a_synced_file_without_a_synced_name_is_lost():
     def prepare(disk):
         disk.write("a", 0, b"x")
@@ -345,14 +354,14 @@ def test_after_a_power_loss_the_disk_goes_on_from_what_it_kept():
 def test_every_text_says_what_to_keep_or_is_refused_by_a_sentence(keep):
     disk = DiskImage()
     disk.write("a", 0, b"x" * 2000)
-    if re.fullmatch(r"none|all|zeros|(prefix|subset):\d{1,18}|units:(\d{1,18}(,\d{1,18})*)?", keep, re.ASCII):
+    if re.fullmatch(r"none|all|zeros|(zeros|prefix|subset):\d{1,18}|units:(\d{1,18}(,\d{1,18})*)?", keep, re.ASCII):
         word, numbers = parse_keep(keep)
         again = f"{word}:{','.join(map(str, numbers))}" if ":" in keep else word
         assert parse_keep(again) == (word, numbers)
         assert 0 <= disk.power_loss(keep)[0] <= 5
     else:
         for refuses in (parse_keep, disk.power_loss):
-            with pytest.raises(ValueError, match="does not say what a power loss keeps: none, all, zeros, prefix:N, ") as caught:
+            with pytest.raises(ValueError, match="does not say what a power loss keeps: none, all, zeros, zeros:N, prefix:N, ") as caught:
                 refuses(keep)
             assert len(str(caught.value)) < 400
         assert disk.pending == 5
