@@ -78,7 +78,7 @@ TUNED = {
         *("put-applied-twice", "only-last-put-remembered", "puts-forgotten-on-restart"),
     ),
     "guide-jobs": ("only-last-request-remembered",),
-    "guide-service": ("written-in-place",),
+    "guide-service": ("start-not-synced", "written-in-place"),
 }
 """By scenario: the mutants that the generator was tuned with."""
 

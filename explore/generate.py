@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import islice, takewhile
 from random import Random
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -35,7 +35,7 @@ from .episodes import Episodes
 from .limping import limping
 from .pool import argument_pool
 from .races import HALTS, Races
-from .relapses import relapsing
+from .relapses import Relapses, relapsing
 from .sleepers import Sleepers
 from .stragglers import stragglers
 from .successions import CRASHES, Successions
@@ -62,8 +62,15 @@ SUCCESSIVE = 0.45
 RELAPSING = 12
 """In one of so many schedules hosts lose power soon after a kill."""
 
+RELAPSE_ROUNDS = 16
+"""One of so many schedules consists of rounds of a write, a kill, a power loss and reads, where hosts can lose what they wrote."""
+
 BURSTING = 8
 """In one of so many schedules all clients call at once."""
+
+
+Rounds: TypeAlias = Episodes | Races | Relapses | Sleepers | Successions
+"""What draws several actions that belong together at a time."""
 
 
 class Arguments(Protocol):
@@ -90,11 +97,13 @@ class Traits(NamedTuple):
     """The disk of one host is slow all the time."""
     straggling: bool = False
     """Some messages, or second copies of them, come long after their time."""
+    relapses: bool = False
+    """It consists of rounds of a write, a kill, a power loss and reads."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Those of one schedule."""
-        shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING}
+        shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING, "relapse rounds": RELAPSE_ROUNDS}
         return cls(*(keyed_integer(seed, name, number) % one_in == 0 for name, one_in in shares.items()))
 
 
@@ -158,9 +167,9 @@ class Draft:
         self._at_first: list[Action] = []
         # What is drawn together, and not yet given out.
         self._episode: list[Action] = []
-        self._episodes: Episodes | Races | Sleepers | Successions | None = None
+        self._episodes: Rounds | None = None
         self._begun = self._over = False
-        if traits.sleepy and self._sleep(random, free=budget is None):
+        if (traits.relapses and self._relapse(random, free=budget is None)) or (traits.sleepy and self._sleep(random, free=budget is None)):
             pass
         elif random.random() < (EPISODIC if scenario.killpoints else EPISODIC_BLIND):
             known = replacements(scenario) if where is None else None
@@ -185,6 +194,18 @@ class Draft:
     def _replace_or_race(self, random: Random, *, free: bool) -> bool:
         """Have leaders replaced again and again, or, where there are none, hosts overtake each other; False if neither can be done."""
         return self._succeed(random, free=free) or self._race(random, free=free)
+
+    def _relapse(self, random: Random, *, free: bool) -> bool:
+        """Have hosts lose power after a kill, in rounds; see `Relapses`.  False if they write nothing, or do not crash in both ways."""
+        apart = Random(self.header.seed)  # where this is not done, the schedule is what it would have been
+        crashes = {kind[0] for kind in self._kinds if kind[0] in CRASHES and self._may_strike_others(drawn(kind, apart, self._cast))}
+        if not crashes.issuperset(CRASHES) or not _can_relapse(self._scenario, self.header.mutant):
+            return False
+        self._episodes, self._begun = Relapses(self._cast.hosts, self._volley), True
+        self._fault_gap, self._span = 0.3, log_uniform(random, 4.0, 12.0)
+        if free:
+            self.header = self.header.replace(budget="unlimited")
+        return True
 
     def _sleep(self, random: Random, *, free: bool) -> bool:
         """Have leaders stand still until they are replaced; see `Sleepers`.  False if there are none, or nothing does that to them."""
@@ -310,7 +331,7 @@ class Draft:
         (spec,) = random.choices(self._operations, self._weights)
         return self._call(at, spec, random, arguments)
 
-    def _next_of_episode(self, episodes: Episodes | Races | Sleepers | Successions, random: Random, arguments: Arguments) -> Action | None:
+    def _next_of_episode(self, episodes: Rounds, random: Random, arguments: Arguments) -> Action | None:
         if not self._episode:
             self._time += self._fault_gap if isinstance(episodes, Successions | Sleepers) else random.expovariate(1.0 / self._fault_gap)
             if self._time > self._span and (self._over or not isinstance(episodes, Successions)):
@@ -477,7 +498,7 @@ def generate(
     if where is not None:
         return schedule
     # Named apart from the schedule itself, so that all others stay as they are.
-    if keyed_integer(seed, "relapse", number) % RELAPSING == 0 and _can_relapse(scenario, mutant):
+    if keyed_integer(seed, "relapse", number) % RELAPSING == 0 and not traits.relapses and _can_relapse(scenario, mutant):
         schedule = schedule.replace(
             actions=tuple(islice(relapsing(schedule.actions, scenario.cast().hosts, scenario.outsiders, random), MAX_ACTIONS))
         )

@@ -5,12 +5,17 @@ from __future__ import annotations
 from itertools import pairwise
 from random import Random
 
+from explore_scenarios import OneServer
+
+from killpoint import faults, operation, unique
 from killpoint.explore.bursts import bursting, crowded
+from killpoint.explore.generate import Traits, generate
 from killpoint.explore.relapses import relapsing
 from killpoint.sim.aim import UNSYNCED
 from killpoint.sim.faults import Kill, Pause, PowerLoss
 from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Call, Inject, Noise
+from killpoint.sim.session import run
 
 HOSTS = ("a", "b", "c")
 OTHERS = (Call(0.1, "c1", "write"), Inject(0.2, Pause(target="a")), Inject(0.3, Kill(target="log")))
@@ -38,6 +43,45 @@ def test_both_crashes_strike_a_host_that_is_alone() -> None:
     for number in range(20):
         first, second = pairs(number, PowerLoss(target="a", keep="all"), ("a",))
         assert (first.fault.target, second.fault) == ("a", PowerLoss(target="a", keep="all"))
+
+
+async def trusting(host):
+    """Syncs every write before it answers, but not what it finds when it starts."""
+    disk = host.disk
+    values = (await disk.read("log")).strip(b"\0").split() if await disk.exists("log") else []
+    while True:
+        message = await host.receive()
+        if message.body[0] == "write" and (new := b"%d" % message.body[1]) not in values:
+            values.append(new)
+            await disk.append("log", new + b" ")
+            await disk.fsync("log")
+            await disk.fsync_directory()
+        message.reply(int(values[-1].strip(b"\0")) if values and message.body[0] == "read" else None)
+
+
+class Trusting(OneServer):
+    hosts = {"n1": trusting}  # noqa: RUF012  # read only
+    faults = faults.kills() | faults.power_losses()
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request("n1", ("write", value), timeout=1.0)
+
+
+ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
+
+
+def test_rounds_of_relapses_often_show_that_recovery_does_not_sync() -> None:
+    failures = [run(generate(Trusting, 1, number), Trusting).failure for number in ROUNDS]
+    assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(ROUNDS) / 10
+
+
+def test_there_are_no_relapses_of_hosts_that_the_scenario_does_not_crash_in_both_ways() -> None:
+    outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])
+    for mix in (faults.kills(), faults.kills() | outside):
+        scenario = type("Spared", (Trusting,), {"faults": mix, "outsiders": {"log": trusting}})
+        drawn = [action.fault for number in ROUNDS for action in generate(scenario, 1, number).actions if isinstance(action, Inject)]
+        assert {fault.target for fault in drawn if isinstance(fault, PowerLoss)} <= {"log"}
 
 
 def test_calls_come_together_and_are_the_same_in_the_same_order() -> None:
