@@ -40,7 +40,7 @@ from .text import (
     strike_text,
     verdict_lines,
 )
-from .wording import clean, event_text, seconds
+from .wording import clean, event_text, scheduled, seconds
 
 __all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
 
@@ -188,7 +188,7 @@ def _plan(record: Record) -> str:
         words = " — ".join(filter(None, (more, became)))
         detail = f'<br><span class="{style}">{safe(words)}</span>' if words else ""
         link = f' data-event="{target}"' if target is not None else ""
-        rows.append(f"<tr{link}><td>{seconds(action.at)}</td><td>{safe(what)}{detail}</td></tr>")
+        rows.append(f"<tr{link}><td>{scheduled(action.at)}</td><td>{safe(what)}{detail}</td></tr>")
     if record.calmed is not None:
         calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
         rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{CALMED}</td></tr>")

@@ -18,7 +18,7 @@ from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise,
 from ..sim.trace import TraceEvent
 from .hosts import HostState, states_at
 from .verdicts import columns, indented, operation_lines, verdict_lines
-from .wording import clean, counted, duration, event_text, idle_text, instant, seconds, value_text
+from .wording import clean, counted, duration, event_text, idle_text, instant, scheduled, seconds, value_text
 
 __all__ = [
     "CALMED",
@@ -111,7 +111,7 @@ def schedule_lines(
     short = cut_short(schedule, strikes, calmed)
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in short)
-        rows.append((action.at, (seconds(action.at), *what, "; ".join(results.get(place, ())))))
+        rows.append((action.at, (scheduled(action.at), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), CALMED, "", ""))] if calmed is not None else []
     messages = [override for override in schedule.overrides if isinstance(override, MessageNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in messages]

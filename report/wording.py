@@ -24,6 +24,7 @@ __all__ = [
     "link_pairs",
     "message_name",
     "result_text",
+    "scheduled",
     "seconds",
     "short",
     "value_text",
@@ -43,6 +44,12 @@ _EFFECTS_AT_LENGTH = {
 def seconds(time: float) -> str:
     """Virtual time for people, to the millisecond: `0.250 s`."""
     return f"{time:.3f} s"
+
+
+def scheduled(time: float) -> str:
+    """The time of an action, with the further digits that it needs to be copied into a schedule: `0.250 s`, `0.3002 s`."""
+    text = f"{time:.6f}"
+    return f"{text[:-3]}{text[-3:].rstrip('0')} s"
 
 
 def instant(time: float) -> str:
@@ -174,7 +181,7 @@ def _log(detail: Mapping[str, Value]) -> str:
 
 def _kill(detail: Mapping[str, Value]) -> str:
     kept = detail.get("kept")
-    return value_text(detail.get("mode")) + (f", disk kept {value_text(kept)}" if kept else "")
+    return value_text(detail.get("mode")) + (f", disk {value_text(kept)}" if kept else "")
 
 
 def _crash(detail: Mapping[str, Value]) -> str:
@@ -203,6 +210,7 @@ _WORDS = {
     "strike": _strike,
     "log": _log,
     "kill": _kill,
+    "power-loss": _kill,
     "crash": _crash,
     "cut": _links,
     "heal": _links,

@@ -82,6 +82,12 @@ def test_the_three_verdicts(status: Status, line: str) -> None:
     assert text.verdict_lines(Verdict("P", status, "why.")) == [line]
 
 
+def test_a_schedule_shows_every_digit_of_a_time_that_a_failure_may_depend_on() -> None:
+    calls = tuple(Call(at, "c1", "read") for at in (0.3, 0.3002, 10.000001))
+    lines = text.schedule_lines(SCHEDULE.replace(actions=calls, overrides=()))
+    assert [line.split()[0] for line in lines] == ["0.300", "0.3002", "10.000001"]
+
+
 def test_a_schedule_says_what_every_fault_became_and_what_every_override_does() -> None:
     assert text.schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
