@@ -56,6 +56,9 @@ WRITES = ("write", "stage")
 DAMAGING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
 """Kinds of fault after which no single host can keep its promises."""
 
+DELAYING = frozenset({"delay", "loss", "reorder", "throttle", "hold", "corrupt"})
+"""Kinds of fault that may keep a client from getting an answer in time, whatever the daemon does."""
+
 
 class Seen(NamedTuple):
     """A record at a version, and the transaction that wrote it; the number is None where that deleted it."""
@@ -546,7 +549,8 @@ class ReadsGoOn:
     """Reading works whatever is wrong with writing: the daemon refuses no read, and answers while its disk is full.
 
     Formula: no read, list or replay ends `fail`, unless a disk was made to fail at reading, or to damage files; and none ends `info` if
-    from 1 s before it on nothing but full disks troubled the host.  Evidence: `refused`, `unanswered`.  Cost: constant per event.
+    from 1 s before it on nothing but full disks troubled the host, and no fault has delayed its messages.  Evidence: `refused`,
+    `unanswered`.  Cost: constant per event.
     """
 
     name: str = "ReadsGoOn"
@@ -562,12 +566,15 @@ class _Reads(_Sound):
     def __init__(self, name: str) -> None:
         super().__init__(name)
         self.full = False
+        self.delayed = False
+        """Whether a fault has delayed messages; the history does not say until when."""
         self.troubled = 0.0
         """When the host was last in any other trouble."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike":
             self.full = self.full or event.detail["fault"] == "disk-full"
+            self.delayed = self.delayed or event.detail["fault"] in DELAYING
             self.damaged = self.damaged or ("read-error" if event.detail["fault"] == "read-error" else "")
             if event.detail["fault"] != "disk-full":
                 self.troubled = float("inf")
@@ -582,7 +589,7 @@ class _Reads(_Sound):
             return None
         if operation.outcome is Outcome.FAIL:
             return self.invalid("refused", f"the daemon refused {operation.who}'s {operation.function}: {operation.error}", operation)
-        if self.full and self.troubled + 1.0 < operation.invoked_at:
+        if self.full and not self.delayed and self.troubled + 1.0 < operation.invoked_at:
             trouble = "though nothing but a full disk had troubled it for 1 s"
             reason = f"the daemon did not answer {operation.who}'s {operation.function}, {trouble}"
             return self.invalid("unanswered", reason, operation)

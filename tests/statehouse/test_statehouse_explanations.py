@@ -14,6 +14,7 @@ from killpoint.model.statehouse.invariants import (
 )
 from killpoint.properties.history import Complete, Incident, Invoke, Observe, Outcome
 from killpoint.properties.verdict import Status, verdict_of
+from killpoint.sim.faults import Corrupt, Delay, Hold, Loss, Reorder, Throttle
 
 ALL = (StartsAgain(), IdleLosesNothing(), DamageIsTold(), GoneWhole(), AllOrNothing(), NoGaps(), ReplayIsState(), ReadsGoOn())
 
@@ -124,6 +125,12 @@ def test_a_disk_that_was_full_once_is_not_said_to_be_full():
     verdict = judged(ReadsGoOn(), "disk-full", *[{"phase": "idle"}] * 15, ("read", "a:x", Outcome.INFO))
     assert verdict.reason == "the daemon did not answer c16's read, though nothing but a full disk had troubled it for 1 s"
     assert judged(ReadsGoOn(), ("read", "a:x", Outcome.FAIL)).reason == "the daemon refused c0's read: None"
+
+
+@pytest.mark.parametrize("fault", [Corrupt, Delay, Hold, Loss, Reorder, Throttle])
+def test_a_read_whose_messages_may_be_late_is_not_blamed_on_a_full_disk(fault):
+    verdict = judged(ReadsGoOn(), fault.kind(), "disk-full", *[{"phase": "idle"}] * 15, ("read", "a:x", Outcome.INFO))
+    assert verdict.status is Status.VALID
 
 
 @pytest.mark.parametrize("prop", ALL)
