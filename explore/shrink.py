@@ -9,8 +9,8 @@ What is tried is a function of the schedule and of its run; what was tried befor
 whole round finds nothing, and whoever shrinks the result once more finds nothing either, unless a limit ended it.
 
 A round is a row of short steps (`_steps`), what wins most for its runs first.  As soon as one leaves less to understand, or plainer details
-of a few actions, the next round begins.  Whoever goes on with a schedule that a limit had cut off begins with the step after those that had
-been tried in vain.
+of a readable schedule, the next round begins.  Whoever goes on with a schedule that a limit had cut off begins with the step after those
+that had been tried in vain.
 
 - **Reducing.** Noise goes, all of it, under this seed or in a variant, or sort by sort. So do actions that did nothing (`idle.py`):
   faults that never struck, calls that never began, whatever came after the violation. Delta debugging of actions follows (Zeller and
@@ -109,11 +109,9 @@ HANDFUL = 4
 PATIENCE = 80
 """How many sketches are tried per action that is left; three times as many if there are more than people like to read."""
 
-STAGNATION = 600
-"""After how many candidates without progress an evolutionary search ends."""
-
-SEARCHES = 4
-"""How many independent evolutionary searches a round has."""
+STAGNATION = (100, 300, 600, 600, 600)
+"""After how many candidates without progress each evolutionary search of a round ends.  The first are short, so that other steps soon
+get a turn."""
 
 MOMENTS = 60
 """How many quiet schedules with other times are tried where noise seems to matter."""
@@ -196,8 +194,8 @@ class Shrinker(Trials):
                 before = self._kept
                 steps[place % len(steps)]()
                 vain = 0 if self._kept is not before else vain + 1
-                # With many actions left, other details are not worth a new round.
-                begins = load(self._now) < load(before.schedule) or (not vain and len(self._now.actions) <= 2 * SEVERAL)
+                # Until the schedule is readable, other details are not worth a new round: its searches would keep later steps waiting.
+                begins = load(self._now) < load(before.schedule) or (not vain and self._readable)
                 place = 0 if begins else place + 1
         except Spent:
             ended = True
@@ -219,7 +217,7 @@ class Shrinker(Trials):
         steps = self._greedy_steps()
         if self._readable:
             return steps
-        first, *others = (partial(self._evolve, number) for number in range(SEARCHES))
+        first, *others = (partial(self._evolve, number) for number in range(len(STAGNATION)))
         for number, search in enumerate(others, 1):
             steps.insert(4 * number - 1, search)  # three greedy steps between two searches
         if len(self._now.actions) > LONG:  # deleting these one by one may take all the time there is
@@ -239,19 +237,18 @@ class Shrinker(Trials):
                 return [*steps, *closely, *early, *endings[AT_FIRST:], *late, self._exchange]
             return [*steps, *early, *endings[AT_FIRST:], *closely, *late, self._exchange]
         if self._noisy:
-            steps = [self._reduce, self._trouble_calls, *endings[:AT_FIRST], *closely]
+            steps = [self._reduce, self._strike_in_lulls, self._trouble_calls, *endings[:AT_FIRST], *closely]
             more = [partial(self._trouble_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
             return [*steps, *endings[AT_FIRST:], self._exchange, *sketches, *apart, *more]
         return [self._reduce, *closely, self._exchange, *sketches, *apart[: len(self._now.actions) > HANDFUL]]
 
     def _reduce(self, *, thorough: bool = True) -> None:
-        """Remove noise and actions; if `thorough`, also under other settings and with faults at other moments."""
+        """Remove noise and actions; if `thorough`, also under other settings."""
         self._quieten()
         self._tidy()
         if thorough:
             self._soften()
             self._try_settings()
-            self._strike_in_lulls()
         self._delete_pinned()
         self._delete_actions()
 
@@ -266,7 +263,7 @@ class Shrinker(Trials):
         crossings = [crossing for blow in self._clues().blows for crossing in blow.crossings]
         population = Population(self._kept, self._scenario, crossings, number)
         tried, vain = {repr(self._now)}, 0
-        while vain < STAGNATION and not self._readable:
+        while vain < STAGNATION[number] and not self._readable:
             vain += 1
             parent, candidate = population.propose()
             if (name := repr(candidate)) in tried:
