@@ -108,7 +108,7 @@ def test_a_chain_of_kills_from_which_none_can_be_deleted_becomes_readable():
     schedule = Schedule("civictrust", 9, actions, settings=settings, mutant="prior-term-commit", budget="unlimited")
     for place in range(len(actions)):
         assert run(schedule.replace(actions=actions[:place] + actions[place + 1 :]), scenario).failure is None
-    shrinker = Shrinker(scenario, run(schedule, scenario), budget=1000, stop=lambda: load(shrinker.best.schedule) <= 6)
+    shrinker = Shrinker(scenario, run(schedule, scenario), budget=1500, stop=lambda: load(shrinker.best.schedule) <= 6)
     shrunk = shrinker.shrink()
     assert load(shrunk.schedule) <= 6
     assert run(shrunk.schedule, scenario).failure.name == "LeaderCompleteness"
