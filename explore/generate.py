@@ -59,6 +59,9 @@ EPISODIC, EPISODIC_BLIND = 0.25, 0.5
 SUCCESSIVE = 0.45
 """The share of the others in which leaders are replaced again and again, where there are any."""
 
+SINGLE_SUCCESSION = 3
+"""Of the schedules that would have no rounds, one in so many disturbs the leader once, where there is one."""
+
 RELAPSING = 12
 """In one of so many schedules hosts lose power soon after a kill."""
 
@@ -99,11 +102,13 @@ class Traits(NamedTuple):
     """Some messages, or second copies of them, come long after their time."""
     relapses: bool = False
     """It consists of rounds of a write, a kill, a power loss and reads."""
+    once: bool = False
+    """Unless it is made of rounds, the leader is disturbed once, and nothing else happens."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Those of one schedule."""
-        shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING, "relapse rounds": RELAPSE_ROUNDS}
+        shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING, "relapse rounds": RELAPSE_ROUNDS, "once": SINGLE_SUCCESSION}
         return cls(*(keyed_integer(seed, name, number) % one_in == 0 for name, one_in in shares.items()))
 
 
@@ -177,7 +182,7 @@ class Draft:
             self._fault_gap = took * random.choice([1.0, 3.0])
             self._span = max(log_uniform(random, 5.0, 20.0), 3 * took)
             self._episodes = Episodes(random, kinds, self._cast, took, self._placed, self._volley, self._may_strike_others)
-        elif where is None and random.random() < SUCCESSIVE and self._replace_or_race(random, free=budget is None):
+        elif where is None and self._replace_or_race(random, free=budget is None, once=traits.once):
             pass
         elif self._crossings and random.random() < 0.8:
             self._besiege(random)
@@ -191,9 +196,14 @@ class Draft:
             apart = Random(keyed_integer(seed, "straggle"))
             self._at_first.insert(0, stragglers(self._cast.hosts, self._first + self._span, scenario.calm, apart))
 
-    def _replace_or_race(self, random: Random, *, free: bool) -> bool:
-        """Have leaders replaced again and again, or, where there are none, hosts overtake each other; False if neither can be done."""
-        return self._succeed(random, free=free) or self._race(random, free=free)
+    def _replace_or_race(self, random: Random, *, free: bool, once: bool) -> bool:
+        """By chance have leaders replaced again and again or, where there are none, hosts overtake each other; False if neither is done.
+
+        With `once`, a leader that chance has spared is disturbed a single time.
+        """
+        if random.random() < SUCCESSIVE:
+            return self._succeed(random, free=free) or self._race(random, free=free)
+        return once and self._succeed(random, free=free, once=True)
 
     def _relapse(self, random: Random, *, free: bool) -> bool:
         """Have hosts lose power after a kill, in rounds; see `Relapses`.  False if they write nothing, or do not crash in both ways."""
@@ -223,13 +233,13 @@ class Draft:
             self.header = self.header.replace(budget="unlimited")
         return True
 
-    def _succeed(self, random: Random, *, free: bool) -> bool:
-        """Have leaders replaced again and again; see `Successions`.  False if that cannot be done to the system."""
+    def _succeed(self, random: Random, *, free: bool, once: bool = False) -> bool:
+        """Have leaders replaced again and again, or `once`; see `Successions`.  False if that cannot be done to the system."""
         known = replacements(self._scenario)
         if known is None or not any(name in CRASHES for name, _ in self._kinds):
             return False
         self._episodes = rounds = Successions(
-            random, self._cast, known, self._crossings, self._kinds, self._volley, self._may_strike_others
+            random, self._cast, known, self._crossings, self._kinds, self._volley, self._may_strike_others, once=once
         )
         self._fault_gap, self._span, self._begun = rounds.gap, rounds.gap * rounds.rounds, True
         if free:  # the next falls while the one before is still down

@@ -11,6 +11,9 @@ differ from schedule to schedule.  There are two kinds:
 - leader after leader is crashed, at one of its own places or at any time, with little time between.
 
 They are short and have few calls: most of what a run costs is its beginning and its end.
+
+Some have a single round of the first kind.  A host that one change of leader leaves behind for good is often brought back by the next, so
+of many rounds only the last can show it, and one round costs a fraction of many.
 """
 
 from __future__ import annotations
@@ -41,7 +44,8 @@ class Successions:
 
     `replacement` is what the census knows of how a leader is replaced, `crossings` what is crossed at any time.  `kinds` are the scenario's
     kinds of fault; `volley` draws calls from some time on, with a gap between them, and `may_strike_others` says whether a fault may be
-    given another target than it was drawn with.  `gap` is the time from one round to the next (seconds), and `rounds` how many there are.
+    given another target than it was drawn with.  `once` asks for a single round.  `gap` is the time from one round to the next (seconds),
+    and `rounds` how many there are.
     """
 
     def __init__(
@@ -53,6 +57,8 @@ class Successions:
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
+        *,
+        once: bool = False,
     ) -> None:
         self._cast = cast
         self._leader = cast.roles[0]
@@ -66,8 +72,10 @@ class Successions:
         self._calls = random.choice([0.0, 0.0, 0.3])
         # Without calls only what is crossed without them can be struck.
         led = [crossing for crossing in (crossings if self._calls else replacement.after) if crossing.role == self._leader]
-        self._chained = bool(led) and (not replacement.meanwhile or random.random() < 0.5)
+        self._chained = bool(led) and (not replacement.meanwhile or (not once and random.random() < 0.5))
         self.rounds = random.randint(6, 20) if self._chained else random.randint(2, 8) if self._absence else random.randint(4, 16)
+        if once:
+            self.rounds = 1
         self.gap = self._failover * (log_uniform(random, 0.25, 1.5) if self._chained else random.uniform(2.0, 4.5))
         among = killpoints(led if self._chained else replacement.meanwhile, random)
         among = list({crossing.event: crossing for crossing in among}.values()) if self._chained else among
