@@ -103,7 +103,7 @@ class Traits(NamedTuple):
     relapses: bool = False
     """It consists of rounds of a write, a kill, a power loss and reads."""
     once: bool = False
-    """Unless it is made of rounds, the leader is disturbed once, and nothing else happens."""
+    """If it would have no rounds, it has a single one of `Successions` instead."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
@@ -197,9 +197,9 @@ class Draft:
             self._at_first.insert(0, stragglers(self._cast.hosts, self._first + self._span, scenario.calm, apart))
 
     def _replace_or_race(self, random: Random, *, free: bool, once: bool) -> bool:
-        """By chance have leaders replaced again and again or, where there are none, hosts overtake each other; False if neither is done.
+        """Draw successions, or races where there is no leader, with probability `SUCCESSIVE`; else a single succession if `once`.
 
-        With `once`, a leader that chance has spared is disturbed a single time.
+        False if none of these was drawn.
         """
         if random.random() < SUCCESSIVE:
             return self._succeed(random, free=free) or self._race(random, free=free)
