@@ -29,6 +29,7 @@ from ..sim.noise import keyed_integer
 from ..sim.scenario import OperationSpec, Scenario, ScenarioError, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..sim.validation import validated
+from .bridges import bridging
 from .bursts import bursting, crowded
 from .census import RUNS, Crossing, Replacement, choose, log_uniform, replacement, watch
 from .episodes import Episodes
@@ -83,6 +84,9 @@ PARTIAL = 6
 CONTENDING = 0.7
 """The share of those that consist of contention alone, where there is no leader."""
 
+BRIDGING = 10
+"""In one of so many schedules the only host that two quorums share restarts, where there is no leader."""
+
 BURSTING = 8
 """In one of so many schedules all clients call at once."""
 
@@ -123,12 +127,14 @@ class Traits(NamedTuple):
     """Broadcasts reach only a bare majority."""
     rivals: bool = False
     """Deposed leaders come back while clients write, where there are leaders."""
+    bridged: bool = False
+    """The only host that two quorums share restarts, where there is no leader."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Those of one schedule."""
         shares = {"sleep": SLEEPING, "limp": LIMPING, "straggle": STRAGGLING, "relapse rounds": RELAPSE_ROUNDS, "once": SINGLE_SUCCESSION}
-        shares |= {"partial": PARTIAL, "rivals": RIVALLING}
+        shares |= {"partial": PARTIAL, "rivals": RIVALLING, "bridge": BRIDGING}
         return cls(*(keyed_integer(seed, name, number) % one_in == 0 for name, one_in in shares.items()))
 
 
@@ -202,6 +208,7 @@ class Draft:
         late = lateness(scenario.calm, Random(keyed_integer(seed, "partial")))
         if (
             (partial and self._contend(random, late))
+            or (traits.bridged and self._bridge(random, slow=adds_faults))
             or (traits.rivals and self._rival(random, free=budget is None))
             or (traits.relapses and self._relapse(random, free=budget is None))
             or (traits.sleepy and self._sleep(random, free=budget is None))
@@ -234,6 +241,17 @@ class Draft:
         if not contends(scenario) or random.random() >= CONTENDING:
             return False
         self._follow(contention(self._first, scenario.client_names(), late, scenario.calm, random))
+        return True
+
+    def _bridge(self, random: Random, *, slow: bool) -> bool:
+        """Have the only host that two quorums share restart; see `bridging`.  False if the scenario or its faults do not allow that."""
+        apart = Random(self.header.seed)  # where this is not done, the schedule is what it would have been
+        crashes = [drawn(kind, apart, self._cast) for kind in self._kinds if kind[0] in CRASHES]
+        crashes = [crash for crash in crashes if self._may_strike_others(crash)]
+        if not crashes or not _can_bridge(self._scenario, self.header.mutant):
+            return False
+        bridge, clients = random.choice(self._cast.hosts), self._scenario.client_names()
+        self._follow(bridging(self._first, bridge, random.choice(crashes), clients, random, slow=slow))
         return True
 
     def _rival(self, random: Random, *, free: bool) -> bool:
@@ -467,7 +485,10 @@ class Draft:
         return self._operations[place]
 
     def _call(self, at: float, spec: OperationSpec, random: Random, arguments: Arguments, same: dict[str, Value] | None = None) -> Call:
-        """A call; what stands in `same` under the name of an argument is taken from there, and what is drawn is put there."""
+        """A call; what stands in `same` under the name of an argument is taken from there, and what is drawn is put there.
+
+        The name of a host is not put there: calls about the same thing are to meet different hosts.
+        """
         values: dict[str, Value] = {}
         for name, description in spec.arguments.items():
             if description is unique:
@@ -477,9 +498,12 @@ class Draft:
                 values[name] = same[name]
             else:
                 values[name] = arguments(random, description)
-                if same is not None:
+                if same is not None and not self._names_a_host(values[name]):
                     same[name] = values[name]
         return Call(at, random.choice(self._scenario.client_names()), spec.name, values)
+
+    def _names_a_host(self, value: Value) -> bool:
+        return isinstance(value, str) and value in self._cast.hosts
 
     def _inject(self, at: float, random: Random) -> Inject:
         kind = random.choice(self._faults)
@@ -591,10 +615,20 @@ def contends(scenario: type[Scenario]) -> bool:
     return scenario.clients > 1 and len(scenario.hosts) > 2 and replacements(scenario) is None
 
 
-def contended(scenario: type[Scenario], seed: int, *, mutant: str | None = None) -> Schedule:
-    """A schedule with partial broadcasts, which mostly consists of contention if the scenario `contends`."""
+def contended(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:
+    """A schedule with partial broadcasts, which mostly consists of contention if the scenario `contends`.
+
+    If `bridged`, it consists of `bridging` instead, where the scenario's faults allow that.
+    """
     random = Random(keyed_integer(seed, "contended"))
-    return _drawn(Draft(scenario, random, seed=seed, mutant=mutant, traits=Traits(partial=True)), random)
+    bridged = bridged and _can_bridge(scenario, mutant)
+    return _drawn(Draft(scenario, random, seed=seed, mutant=mutant, traits=Traits(partial=not bridged, bridged=bridged)), random)
+
+
+def _can_bridge(scenario: type[Scenario], mutant: str | None) -> bool:
+    """Whether the scenario `contends`, and has partitions and crashes among its faults."""
+    kinds = {name for name, _ in fault_mix(scenario, mutant)}
+    return "partition" in kinds and not kinds.isdisjoint(CRASHES) and contends(scenario)
 
 
 def _can_relapse(scenario: type[Scenario], mutant: str | None) -> bool:
