@@ -22,6 +22,7 @@ import msgspec
 
 from ..report.tally import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
+from ..report.verdicts import indented
 from ..report.wording import counted
 from ..sim import codec
 from ..sim.mix import drawn
@@ -76,7 +77,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{'; interrupted, `killpoint shrink` goes on' if shrunk.stopped else ''}), "
             f"{self.confirmation.words}; {conditions_text(record)}:"
         )
-        lines += run_lines(record)
+        lines += run_lines(record) or indented(["(no action is needed)"])
         lines.append(f"Replay:   {replay or f'killpoint replay {self.path}'}")
         lines.append(f"Look:     killpoint replay {self.path} --html run.html")
         return lines

@@ -61,6 +61,19 @@ def test_the_decisions_of_noise_that_went_are_counted_with_the_actions(tmp_path:
     assert line.startswith(f"Shrunk from {len(record.schedule.actions)} actions and 2 decisions of noise to {done.shrunk.actions} (")
 
 
+async def crashes_at_once(_host):
+    raise RuntimeError("no configuration")
+
+
+class NeverStarts(Forgetful):
+    hosts = dict.fromkeys(Forgetful.hosts, crashes_at_once)
+
+
+def test_a_failure_that_needs_no_action_says_so_where_the_actions_would_stand(tmp_path: Path) -> None:
+    done = found(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
+    assert done.lines()[-3] == "    (no action is needed)"
+
+
 SHRINKS_FOR_EVER = """
 import signal
 import sys
