@@ -19,6 +19,7 @@ that had been tried in vain.
 - **Evolutionary search** (`population.py`), where more than six actions or any noise is left.  Several independent searches take turns
   with the steps below.
 - **Endings** (`endings.py`), where many actions are left or noise matters: a few of the last ones, soon after the beginning.
+- **A slow part** instead of noise, where more than a handful of actions is left (`stories.py`).
 - **Trouble** around the few calls that are left, where noise matters: hosts that do not hear of one, or crash meanwhile (`stories.py`).
 - **A closer look.** Noise is told as a slow disk or a slow network, or not needed at other times (`stories.py`); only then it becomes
   single decisions ("drop n1 -> n2 at 0.204 s"), of which delta debugging leaves a few, and those become faults with names where that is
@@ -237,7 +238,10 @@ class Shrinker(Trials):
                 return [*steps, *closely, *early, *endings[AT_FIRST:], *late, self._exchange]
             return [*steps, *early, *endings[AT_FIRST:], *closely, *late, self._exchange]
         if self._noisy:
-            steps = [self._reduce, self._strike_in_lulls, self._trouble_calls, *endings[:AT_FIRST], *closely]
+            quieting: list[Callable[[], object]] = [self._strike_in_lulls, self._trouble_calls]
+            if len(self._now.actions) > HANDFUL:  # every fault has lulls to try, so with many faults that step comes last
+                quieting = [self._slow_a_part, self._trouble_calls, self._strike_in_lulls]
+            steps = [self._reduce, *quieting, *endings[:AT_FIRST], *closely]
             more = [partial(self._trouble_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
             return [*steps, *endings[AT_FIRST:], self._exchange, *sketches, *apart, *more]
         return [self._reduce, *closely, self._exchange, *sketches, *apart[: len(self._now.actions) > HANDFUL]]
@@ -498,6 +502,10 @@ class Shrinker(Trials):
         """Say what noise did without it: by other moments to strike, by faults with names, and only then one decision at a time."""
         if self._noisy and not self._name_noise():
             self._noise_to_overrides()
+
+    def _slow_a_part(self) -> None:
+        """Say what noise did by one slow disk or link: the cheapest way to a quiet schedule, though it adds an action."""
+        any(map(self._try, slow_parts(self._now, self._scenario)))
 
     def _name_noise(self) -> bool:
         """Say what noise did by other moments to strike, or by faults with names; True if that is possible."""
