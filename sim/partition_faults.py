@@ -211,7 +211,7 @@ def partitions() -> FaultMix:
 
 
 def shapes() -> FaultMix:
-    """Partitions of the rarer shapes: bridges, and rings of majorities.  They differ from the plain ones from five hosts on."""
+    """Partitions of the rarer shapes: bridges, and rings of majorities.  Bridges need three hosts or more."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         shape = random.choice(["bridge", "majorities-ring"])
