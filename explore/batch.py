@@ -36,6 +36,7 @@ class Campaign(NamedTuple):
     budget: str | None = None
     faults: str | None = None
     judging: float = LONGEST
+    nemesis: str | None = None
 
 
 class Failed(msgspec.Struct, frozen=True):
@@ -73,7 +74,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     batch = Batch(first)
 
     def count(number: int, record: Record) -> None:
-        tally = expected(scenario)
+        tally = expected(scenario, campaign.mutant, campaign.nemesis)
         tally.add(record)
         batch.tallies.append(tally)
         if record.failure is not None:
@@ -87,6 +88,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
             first=begin,
             mutant=campaign.mutant,
             budget=campaign.budget,
+            nemesis=campaign.nemesis,
             reference=campaign.scenario,
             each=count,
             stop=watching.stop,

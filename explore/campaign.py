@@ -9,12 +9,15 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable
 
+import msgspec
+
 from ..properties.garbage import settled
 from ..sim.interpose.switch import rebind_imported_names
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.session import run
-from .generate import generate
+from .generate import generate_named
+from .nemeses.base import NemesisLike
 
 __all__ = ["search"]
 
@@ -27,6 +30,7 @@ def search(
     first: int = 0,
     mutant: str | None = None,
     budget: str | None = None,
+    nemesis: str | NemesisLike | None = None,
     reference: str | None = None,
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
@@ -41,8 +45,9 @@ def search(
         for number in range(first, examples):
             if stop():
                 return None
-            schedule = generate(scenario, seed, number, mutant=mutant, budget=budget)
+            schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             record = run(schedule.replace(scenario=reference or schedule.scenario), scenario)
+            record = msgspec.structs.replace(record, nemeses=nemeses)
             each(number, record)
             if record.failure is not None:
                 return record

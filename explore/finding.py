@@ -28,7 +28,10 @@ from ..sim import codec
 from ..sim.mix import drawn
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from .conditions import declared_conditions
 from .confirm import Confirmation, confirm
+from .nemeses.base import NemesisLike
+from .nemeses.selection import requested
 from .patience import seconds_in
 from .retold import retold
 from .shrink import Shrinker, Shrunk
@@ -83,7 +86,7 @@ class Finding(msgspec.Struct, frozen=True):
         return lines
 
 
-def expected(scenario: type[Scenario]) -> Tally:
+def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
     """An empty tally that knows what ought to happen: every kind of fault strikes, every operation succeeds once."""
     tally = Tally()
     # What a mix calls itself need not be what its faults are called; one draw tells.
@@ -92,6 +95,8 @@ def expected(scenario: type[Scenario]) -> Tally:
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
     tally.expect(faults=kinds, functions=functions, hosts=scenario.hosts, aims=named)
+    tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
+    tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     return tally
 
 

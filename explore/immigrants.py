@@ -24,11 +24,12 @@ from .generate import contended, fault_mix, generate, replacements
 from .generate import crossings as census
 from .idle import without_idle
 from .mutations import mutated
+from .nemeses.double_crash import CRASHES
+from .nemeses.leader_churn import prefer_killpoints
 from .simpler import time_of
 from .size import READABLE
 from .sketch import named_calls
 from .stories import quiet
-from .successions import CRASHES, killpoints
 
 __all__ = ["contenders", "generated", "leader_crashes", "one_round", "quick_failovers"]
 
@@ -54,7 +55,7 @@ def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence
     if known is None or not known.after or (crash := _leader_crash(record, scenario, random)) is None:
         return mutated(record, scenario, crossings, random)
     leader = scenario.roles[0]
-    events = sorted({crossing.event for crossing in killpoints(known.after, random)})
+    events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
     # Armed together, the crashes leave no leader undisturbed.  The last is armed later, so that the run lasts until the others have struck.
     times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]

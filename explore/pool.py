@@ -1,52 +1,88 @@
-"""Arguments from Hypothesis strategies, outside of a Hypothesis test.
+"""Draw operation arguments from Hypothesis strategies outside of a Hypothesis test.
 
-A strategy can only be drawn from inside a running test, so a pool of examples is collected once per strategy, by a test that does
-nothing else, with a fixed seed and no database.  Which values are in the pool depends on the version of Hypothesis; schedules
-carry their arguments, so nothing that is kept depends on the pool.
+A strategy can only be drawn from inside a running test.  So a test with a fixed seed collects a pool of examples, and schedules pick from
+that pool.  Its values depend on the version of Hypothesis.  Saved schedules carry their arguments, so they do not depend on the pool.
 """
 
 from __future__ import annotations
 
 import warnings
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import lru_cache, partial
+from random import Random
 from typing import TYPE_CHECKING
 
 from ..properties.history import Value
+from ..sim.noise import keyed_integer
 from ..sim.scenario import ScenarioError
 
 if TYPE_CHECKING:
     from hypothesis.strategies import SearchStrategy
 
-__all__ = ["argument_pool"]
+__all__ = ["argument_pool", "pooled", "pooled_for"]
 
 POOL = 100
-_pools: dict[int, tuple[object, list[Value]]] = {}
+"""Examples in a pool."""
+
+SCHEDULES_PER_POOL = 250
+"""A campaign collects new pools after this many schedules, so that a long one is not limited to `POOL` values."""
 
 
-def argument_pool(strategy: object) -> list[Value]:
-    """Examples of a strategy, simple ones among them.  Cost: about 50 ms the first time.
+def pooled(random: Random, description: object, pool_seed: int = 0) -> Value:
+    """Draw one value from a sequence, or from the pool of a strategy."""
+    if isinstance(description, Sequence) and not isinstance(description, str):
+        return random.choice(description)
+    return random.choice(argument_pool(description, pool_seed))
+
+
+def pooled_for(seed: int, number: int) -> partial[Value]:
+    """Return `pooled` with the pools of schedule `number` of a campaign."""
+    block = number // SCHEDULES_PER_POOL
+    return partial(pooled, pool_seed=keyed_integer(seed, "pool", block) if seed or block else 0)
+
+
+def argument_pool(strategy: object, seed: int = 0) -> list[Value]:
+    """Return examples of a strategy, simple ones among them.  The first call for a strategy and seed takes about 50 ms.
 
     Raises:
         ScenarioError: it is not a Hypothesis strategy.
     """
-    known = _pools.get(id(strategy))
-    if known is not None and known[0] is strategy:
-        return known[1]
     from hypothesis.strategies import SearchStrategy  # noqa: PLC0415  # half a second that only scenarios with strategies pay
 
     if not isinstance(strategy, SearchStrategy):
         use = "use a Hypothesis strategy, a list of values, or `unique`"
         raise ScenarioError(f"{strategy!r} does not say how to draw an argument: {use}")
+    return _cached_pool(strategy, seed)
+
+
+@lru_cache(maxsize=256)
+def _cached_pool(strategy: SearchStrategy[Value], seed: int) -> list[Value]:
+    from hypothesis import currently_in_test_context  # noqa: PLC0415
+
+    if not currently_in_test_context():
+        return _collect(strategy, seed)
+    # Hypothesis refuses a test within a test, and keeps that state per thread.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(_collect, strategy, seed).result()
+
+
+def _collect(strategy: SearchStrategy[Value], pool_seed: int) -> list[Value]:
+    from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings  # noqa: PLC0415
+
     values: list[Value] = []
-    _collect(strategy, values)
-    _pools[id(strategy)] = (strategy, values)
-    return values
 
-
-def _collect(strategy: SearchStrategy[Value], values: list[Value]) -> None:
-    from hypothesis import HealthCheck, Phase, given, seed, settings  # noqa: PLC0415
-
-    @seed(0)
-    @settings(max_examples=POOL, database=None, phases=[Phase.generate], deadline=None, suppress_health_check=list(HealthCheck))
+    # The parent is given so that the user's profile cannot change the pool.
+    @seed(pool_seed)
+    @settings(
+        settings.get_profile("default"),
+        max_examples=POOL,
+        database=None,
+        phases=[Phase.generate],
+        deadline=None,
+        verbosity=Verbosity.quiet,
+        suppress_health_check=list(HealthCheck),
+    )
     @given(strategy)
     def collect(value: Value) -> None:
         values.append(value)
@@ -54,3 +90,4 @@ def _collect(strategy: SearchStrategy[Value], values: list[Value]) -> None:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         collect()
+    return values

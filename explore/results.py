@@ -5,6 +5,7 @@ Several processes may write to one file.  Version 1 has these tables:
 
 ============  ==========================================================================================================
 `campaign`    one row: scenario, mutant, budget and faults as they were given, and the digest of the scenario's code
+`nemesis`     one row: the names given to `--nemesis`; the table exists only if there were any
 `counts`      by seed, the merged `Tally` as JSON
 `done`        by seed, which schedules were run: from `first` on so many
 `failures`    by seed and number: property, kind of evidence, reason, number of actions, and the file that replays it
@@ -59,6 +60,8 @@ class Results:
         try:
             self._check()
             row = self._base.execute("SELECT scenario, mutant, budget, faults, code FROM campaign").fetchone()
+            chosen = self._base.execute("SELECT 1 FROM sqlite_master WHERE name = 'nemesis'").fetchone()
+            self.nemesis: str | None = self._base.execute("SELECT names FROM nemesis").fetchone()[0] if chosen else None
         except sqlite3.Error as error:
             self._base.close()
             raise ResultsError(f"{path} cannot be read as results of a campaign: {error}") from None
@@ -85,7 +88,7 @@ class Results:
         if not path.exists():
             _make(path, campaign, code)
         results = cls(path)
-        for what in ("scenario", "mutant", "budget", "faults"):
+        for what in ("scenario", "mutant", "budget", "faults", "nemesis"):
             found, wanted = getattr(results, what), getattr(campaign, what)
             if found != wanted:
                 results.close()
@@ -190,6 +193,8 @@ def _make(path: Path, campaign: Campaign, code: str) -> None:
         with base:
             row = campaign.scenario, campaign.mutant, campaign.budget, campaign.faults, code
             base.execute("INSERT INTO campaign VALUES (?, ?, ?, ?, ?)", row)
+            if campaign.nemesis is not None:
+                base.execute("CREATE TABLE nemesis AS SELECT ? AS names", (campaign.nemesis,))
         base.close()
         draft.replace(path)
     except (OSError, sqlite3.Error) as error:

@@ -8,7 +8,10 @@ environment, and a project that does not use it must not pay for trio, Hypothesi
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from ._moved import install as _install_old_paths
+
 if TYPE_CHECKING:
+    from . import nemeses
     from .checking import check
     from .explore.drills import Drill, ends, observes
     from .explore.machine import machine
@@ -45,6 +48,7 @@ __all__ = [
     "faults",
     "load",
     "machine",
+    "nemeses",
     "observes",
     "operation",
     "planted",
@@ -64,12 +68,15 @@ _HOMES = {
     "sim.session": ("Session",),
 }
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
+_MODULES = {"faults": "sim.faults", "nemeses": "nemeses"}
+
+_install_old_paths()
 
 
 def __getattr__(name: str) -> object:
     """Import a public name from where it is defined."""
-    if name == "faults":
-        return import_module(".sim.faults", __name__)
+    if name in _MODULES:
+        return import_module(f".{_MODULES[name]}", __name__)
     if name not in _HOME:
         raise AttributeError(f"module 'killpoint' has no attribute {name!r}")
     value = globals()[name] = getattr(import_module(f".{_HOME[name]}", __name__), name)

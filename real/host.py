@@ -171,6 +171,9 @@ class RealHost:
         encode_observed(values, self.name)  # it says what cannot be observed
         self._line.tell(happening("observe", values))
 
+    def sometimes(self, name: str, condition: object = True) -> None:
+        """Do nothing: conditions are counted over many simulated runs."""
+
     async def killpoint(self, name: str) -> None:
         """A place at which a fault may strike; see the Host protocol."""
         self._line.cross(name)

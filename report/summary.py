@@ -43,6 +43,11 @@ def summary_table(tally: Tally) -> RenderableType:
     crossed = _kill_points(tally)
     if crossed is not None:
         parts += [Padding(Text("kill points crossed", style="dim"), ABOVE), Padding(crossed, (0, 0, 0, 2))]
+    for title, counts in (("schedules by nemesis", tally.nemeses), ("runs in which a condition held", tally.conditions)):
+        if counts:
+            ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+            line = Text(", ".join(f"{clean(name, 80)} {number:,}" for name, number in ordered))
+            parts += [Padding(Text(title, style="dim"), ABOVE), Padding(line, (0, 0, 0, 2))]
     return Group(*parts, Text(), *_verdict(tally))
 
 

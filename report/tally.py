@@ -61,6 +61,10 @@ class Tally(msgspec.Struct):
     properties: dict[str, dict[str, int]] = {}
     reasons: dict[str, str] = {}
     """Why each property was not valid: the first reason for being invalid, or else for being undecided."""
+    nemeses: dict[str, int] = {}
+    """The number of schedules that each nemesis contributed to."""
+    conditions: dict[str, int] = {}
+    """The number of runs in which each `host.sometimes` condition held."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -123,6 +127,10 @@ class Tally(msgspec.Struct):
             self.absent[host] += not running.get(host, True)
         for boundary, crossed in record.statistics.boundaries.items():
             _count(self.boundaries, boundary, crossed)
+        for name in record.nemeses:
+            _count(self.nemeses, name)
+        for name, held in record.statistics.conditions.items():
+            _count(self.conditions, name, int(held))
         for verdict in _one_each(record.verdicts):
             counts = self.properties.setdefault(verdict.name, {})
             _count(counts, verdict.status.value)
@@ -143,14 +151,9 @@ class Tally(msgspec.Struct):
                 into = mine.setdefault(key, {})
                 for inner, number in counts.items():
                     _count(into, inner, number)
-        for aim, number in other.aims.items():
-            _count(self.aims, aim, number)
-        for host, number in other.absent.items():
-            _count(self.absent, host, number)
-        for place, number in other.escapes.items():
-            _count(self.escapes, place, number)
-        for boundary, crossed in other.boundaries.items():
-            _count(self.boundaries, boundary, crossed)
+        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions"):
+            for key, number in getattr(other, name).items():
+                _count(getattr(self, name), key, number)
         self.reasons = {**other.reasons, **self.reasons}
 
     @property
@@ -162,6 +165,11 @@ class Tally(msgspec.Struct):
             for function, outcomes in sorted(self.operations.items())
         ]
         return "; ".join(", ".join(part) for part in (struck, succeeded) if part)
+
+    @property
+    def never_held(self) -> list[str]:
+        """The names of the `host.sometimes` conditions that held in no run, sorted."""
+        return sorted(name for name, runs in self.conditions.items() if not runs)
 
     @property
     def dead(self) -> str | None:
@@ -202,6 +210,9 @@ class Tally(msgspec.Struct):
         for aim, number in self.aims.items():
             if not number and self.schedules > SOON:
                 found.append(f"The scenario names the {aim}, and no host ever had it: is that its name?")
+        if not cut_short:
+            found += [f'The condition "{clean(name, 80)}" never held.' for name in self.never_held]
+            found += [f"The nemesis {clean(name, 40)} drew no schedule." for name, number in self.nemeses.items() if not number]
         for host, number in self.absent.items():
             if number:
                 runs = f"{number:,} of {counted(self.schedules, 'run')}"

@@ -45,6 +45,8 @@ class Chronicle:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
         self.logs: list[LogLine] = []
+        self.conditions: dict[str, bool] = {}
+        """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
         self.monitors: list[Monitor] = []
         """Of these properties, in their order; a monitor alone, as a notebook may add one, is known by its class."""

@@ -5,6 +5,7 @@ They are no accidents; but what is done on purpose, while everything else goes o
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from math import inf
 from random import Random
@@ -71,6 +72,7 @@ class RollingRestart(Fault, frozen=True):
     may be asserted, progress too.  What is left of it when the calm phase begins happens at once.
     """
 
+    tags: ClassVar[Collection[str]] = ("restart",)
     version: str = ""
     gap: float = 0.5
     downtime: float = 0.1

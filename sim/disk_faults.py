@@ -9,7 +9,7 @@ to the end of the run: what a majority has may be gone if each of its members fo
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
@@ -95,6 +95,7 @@ class Scar(Fault, frozen=True):
 class SlowDisk(_Disk, frozen=True):
     """Each operation takes `seconds` longer (a throttled volume, a rebuilding array).  Every property may be asserted but speed."""
 
+    tags: ClassVar[Collection[str]] = ("delay",)
     seconds: float = 0.1
 
     def __post_init__(self) -> None:

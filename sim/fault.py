@@ -11,13 +11,17 @@ files and reports is the class name in kebab case).
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, ClassVar
+import warnings
+from collections.abc import Collection
+from random import Random
+from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
 from .authors import AuthorError
 
 if TYPE_CHECKING:
+    from .mix import Cast, FaultMix
     from .world import World
 
 __all__ = ["ANY", "EFFECTS", "Fault", "FaultError", "FaultOutcome"]
@@ -50,12 +54,46 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     for_real: ClassVar[bool] = False
     """Whether it can strike real processes too: then `strike` may use what `real/world.py` has of a world."""
 
+    tags: ClassVar[Collection[str]] = ()
+    """How nemeses use this kind.  `crash`: stops a host, which restarts when the fault ends.  `restart`: includes a restart among other
+    effects.  `halt`: makes a host unresponsive without losing its memory.  `cut`: cuts links.  `delay`: slows a host or its messages.
+    `theft`: steals a key."""
+
     duration: float = 0.0
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         if not cls.__name__.startswith("_"):  # what only other kinds are made from
+            replaced = Fault.registry.get(cls.kind())
+            if replaced is not None and replaced.__module__.startswith(f"{__package__}."):
+                effect = f"saved schedules with a {cls.kind()} fault will use it"
+                warnings.warn(f"{cls.__name__} replaces Killpoint's own fault of that name, so {effect}; rename it", stacklevel=2)
             Fault.registry[cls.kind()] = cls
+
+    @classmethod
+    def tagged(cls) -> frozenset[str]:
+        """Return the tags of this kind."""
+        tags: object = cls.tags
+        # A kind may have a parameter called `tags`, which hides the class attribute.
+        return frozenset([tags] if isinstance(tags, str) else tags if isinstance(tags, Collection) else ())
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a fault of this kind with a random duration and, if it has one, a random target.
+
+        Override this to draw other parameters.
+        """
+        from .mix import duration_of, target_of  # noqa: PLC0415  # that module imports this one
+
+        target = {"target": target_of(random, cast)} if "target" in cls.__struct_fields__ else {}
+        return cls(**target, duration=duration_of(random))
+
+    @classmethod
+    def mix(cls) -> FaultMix:
+        """Return a mix of just this kind, for a scenario's `faults`."""
+        from .mix import FaultMix  # noqa: PLC0415  # that module imports this one
+
+        return FaultMix([(cls.kind(), cls.draw)])
 
     @classmethod
     def kind(cls) -> str:

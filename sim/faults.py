@@ -14,6 +14,7 @@ and changes of the configuration in `configuration_faults.py`.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
@@ -94,6 +95,7 @@ __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "
 class _Stop(Fault, frozen=True):
     """What killing and losing power have in common; `duration` is how long the host stays down."""
 
+    tags: ClassVar[Collection[str]] = ("crash",)
     for_real: ClassVar[bool] = True
     target: str
 
@@ -146,6 +148,7 @@ class Pause(Fault, frozen=True):
     may be asserted.
     """
 
+    tags: ClassVar[Collection[str]] = ("halt", "delay")
     for_real: ClassVar[bool] = True
     target: str
 
@@ -174,6 +177,7 @@ class CompromiseKey(Fault, frozen=True):
     accepted, whatever time it claims.
     """
 
+    tags: ClassVar[Collection[str]] = ("theft",)
     for_real: ClassVar[bool] = True
     issuer: str
 

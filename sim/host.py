@@ -161,6 +161,13 @@ class Host(Protocol):
         """Tell the world something of this host: role, term, phase, state_hash, or anything a property looks at."""
         ...
 
+    def sometimes(self, name: str, condition: object = True) -> None:
+        """Report a condition that should be true in at least one run of a test, such as "a follower truncated its log".
+
+        Summaries list the conditions that never held.  The call does not change the run or its digest.
+        """
+        ...
+
     async def killpoint(self, name: str) -> None:
         """A named place at which the host may be killed; costs nothing otherwise and is not a checkpoint."""
         ...

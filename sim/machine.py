@@ -338,6 +338,14 @@ class SimHost:
             machine.world.observed(machine, values)
             machine.observed.update(values)
 
+    def sometimes(self, name: str, condition: object = True) -> None:
+        """Record whether a condition holds; see the Host protocol."""
+        if not isinstance(name, str):
+            raise TypeError(f"sometimes() takes the name of the condition first, not {name!r}")
+        if self._machine.handle is self:
+            conditions = self.world.conditions
+            conditions[name] = bool(condition) or conditions.get(name, False)
+
     async def killpoint(self, name: str) -> None:
         """A place at which an action may strike; see the Host protocol."""
         machine = self._machine

@@ -22,13 +22,14 @@ AT_ONCE = 0.0005
 
 
 class Cast(msgspec.Struct, frozen=True):
-    """Who can be struck: the system's hosts in order, roles that they observe, keys that can be stolen, versions, spare hosts."""
+    """Who can be struck: the system's hosts in order, roles that they observe, keys that can be stolen, versions, spares, outsiders."""
 
     hosts: tuple[str, ...]
     roles: tuple[str, ...] = ()
     keys: tuple[str, ...] = ()
     versions: tuple[str, ...] = ()
     spares: tuple[str, ...] = ()
+    outsiders: tuple[str, ...] = ()
 
 
 Draw: TypeAlias = Callable[[Random, Cast], Fault]

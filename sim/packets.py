@@ -11,8 +11,9 @@ run is said in overrides, and an action that is taken out changes nothing for me
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from .fault import Fault, FaultOutcome
 from .mix import Cast, FaultMix, duration_of, target_of
@@ -70,6 +71,7 @@ class _Packets(Fault, frozen=True):
 class Delay(_Packets, frozen=True):
     """Messages take longer: `seconds` each, and on average `jitter` seconds more (an overloaded switch, a detour, a distant region)."""
 
+    tags: ClassVar[Collection[str]] = ("delay",)
     seconds: float = 0.05
     jitter: float = 0.0
 
@@ -138,6 +140,8 @@ class Reorder(_Late, frozen=True):
     They are held back for `seconds`, or for 2 to 50 ms if that is 0.
     """
 
+    tags: ClassVar[Collection[str]] = ("delay",)
+
     def trouble(self) -> Trouble:
         """Reordering."""
         if self.seconds:
@@ -183,6 +187,7 @@ class Corrupt(_Share, frozen=True):
 class Throttle(_Packets, frozen=True):
     """Each link carries only so many bytes per second; messages queue for it (a saturated uplink, a neighbour's backup)."""
 
+    tags: ClassVar[Collection[str]] = ("delay",)
     bytes_per_second: float = 10_000.0
 
     def __post_init__(self) -> None:
@@ -201,6 +206,8 @@ class Hold(_Packets, frozen=True):
 
     Unlike a partition nothing is lost: what was said long ago arrives after all.
     """
+
+    tags: ClassVar[Collection[str]] = ("delay",)
 
     def trouble(self) -> Trouble:
         """Everything waits."""

@@ -5,7 +5,7 @@ All safety properties may be asserted while they last, and progress on the side 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
@@ -33,6 +33,7 @@ class Partition(Fault, frozen=True):
     `majorities-ring` every host is in touch with a majority, and no two with the same one.
     """
 
+    tags: ClassVar[Collection[str]] = ("halt", "cut")
     for_real: ClassVar[bool] = True
     target: str
     shape: str = "isolate"
@@ -101,6 +102,7 @@ def _heal(world: World, links: Sequence[Link], cause: int) -> None:
 class Flap(Fault, frozen=True):
     """A host is cut off and back again, every `period` seconds (a loose cable, a routing loop): connections come up only to break."""
 
+    tags: ClassVar[Collection[str]] = ("cut",)
     for_real: ClassVar[bool] = True
     target: str
     period: float = 0.2
@@ -146,6 +148,7 @@ class Swizzle(Fault, frozen=True):
     left out.
     """
 
+    tags: ClassVar[Collection[str]] = ("cut",)
     for_real: ClassVar[bool] = True
     targets: tuple[str, ...]
     gap: float = 0.1

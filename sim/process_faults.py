@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
@@ -52,6 +53,8 @@ class DiskLoss(_Replaced, frozen=True):
     impaired to the end of the run: what a majority has must survive.
     """
 
+    tags: ClassVar[Collection[str]] = ("restart",)
+
     def disk(self, world: World, machine: Machine) -> DiskImage:  # noqa: ARG002  # the interface of these kinds
         """An empty one."""
         return DiskImage()
@@ -63,6 +66,7 @@ class DiskSwap(_Replaced, frozen=True):
     What it finds is consistent and is not its own: a program that writes down who it is can notice.
     """
 
+    tags: ClassVar[Collection[str]] = ("restart",)
     other: str = ""
 
     def disk(self, world: World, machine: Machine) -> DiskImage | None:
@@ -84,6 +88,7 @@ class SlowCpu(Fault, frozen=True):
     Messages wait for it, and its clocks go on.  All safety properties may be asserted.
     """
 
+    tags: ClassVar[Collection[str]] = ("delay",)
     target: str
     seconds: float = 0.01
 
@@ -140,6 +145,7 @@ class OutOfMemory(Fault, frozen=True):
     Each time it lives for `uptime` seconds, which may not be enough to recover.  It ends with the other faults; `duration` means nothing.
     """
 
+    tags: ClassVar[Collection[str]] = ("restart",)
     for_real: ClassVar[bool] = True
     target: str
     times: int = 3

@@ -65,6 +65,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """Client calls that did nothing because the client still waited for an earlier one."""
     boundaries: Mapping[str, int] = {}
     """How often each kind of boundary (send, deliver, disk, kill points by name) was crossed, by any host."""
+    conditions: Mapping[str, bool] = {}
+    """For each name given to `host.sometimes`, whether its condition held at least once."""
 
 
 class Record(msgspec.Struct, frozen=True):
@@ -91,6 +93,8 @@ class Record(msgspec.Struct, frozen=True):
     """When all faults ended at once, if the schedule sets that time or it changed anything: some lasted still, or hosts were impaired."""
     changed: Mapping[str, Value] = {}
     """Settings that are not what the scenario has first, and so what a schedule of nothing but the actions would not have."""
+    nemeses: tuple[str, ...] = ()
+    """The names of the nemeses that drew the schedule, if the run was part of a campaign."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -174,6 +174,7 @@ class Scenario:
     `settings`: parameters of a run with the values to draw from, the simplest first.  `calm`: virtual seconds between the end of
     the faults and the final operations.  `mutants`: planted bugs by name, each a subclass, as `module:ClassName` (see `planted`).
     `drills`: planned failures (`killpoint.Drill`), besides those that every scenario with roles has; or `module:NAME` of such a list.
+    `nemesis`: what draws the schedules, if not the default mix; see `killpoint.nemeses`.
     `minimal`: of a planted bug, how many actions its shortest known trigger has.
     """
 
@@ -184,6 +185,7 @@ class Scenario:
     spares: Mapping[str, Callable[[Any], Awaitable[None]]] = {}
     versions: Mapping[str, Mapping[str, Callable[[Any], Awaitable[None]]]] = {}
     faults: ClassVar[FaultMix] = FaultMix()
+    nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()
     liveness: Sequence[Property] = ()
     roles: ClassVar[Sequence[str]] = ()
@@ -230,7 +232,7 @@ class Scenario:
     @classmethod
     def cast(cls) -> Cast:
         """Who can be struck."""
-        return Cast(tuple(cls.hosts), tuple(cls.roles), tuple(cls.keys), tuple(cls.versions), tuple(cls.spares))
+        return Cast(tuple(cls.hosts), tuple(cls.roles), tuple(cls.keys), tuple(cls.versions), tuple(cls.spares), tuple(cls.outsiders))
 
     @classmethod
     def client_names(cls) -> tuple[str, ...]:

@@ -463,6 +463,7 @@ class Session:
                 disk_operations=boundaries["disk"],
                 busy=self._busy,
                 boundaries=boundaries,
+                conditions=dict(world.conditions),
             ),
             logs=tuple(world.logs),
             hosts=tuple(world.machines),

@@ -69,6 +69,8 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
         yield f"`faults` is a mix such as faults.kills() | faults.partitions(), and not {_kind(scenario.faults)}"
     elif "compromise-key" in scenario.faults.names() and not scenario.keys:
         yield "it has key_compromise() among its faults, but no `keys` that could be stolen"
+    if scenario.nemesis is not None and not callable(scenario.nemesis):
+        yield f"`nemesis` is a function of a Context or one from killpoint.nemeses, and not {_kind(scenario.nemesis)}"
     for attribute in ("properties", "liveness"):
         yield from _about_properties(attribute, getattr(scenario, attribute))
     for attribute in NAMES:

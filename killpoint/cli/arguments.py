@@ -17,6 +17,7 @@ _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:C
 _GAPS = "indices may be missing: operations were left out on purpose"
 _IGNORE = "fields of JSON that mean nothing, with commas between; others that nobody knows are errors"
 _FAULTS = "instead of the scenario's own: all, or kinds with commas between (see `killpoint faults`)"
+_NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
 
 
 class UsageError(ValueError):
@@ -55,7 +56,9 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="only of this scenario")
     faults = commands.add_parser("faults", help="list the kinds of fault, or tell of one")
     faults.add_argument("kind", nargs="?", metavar="KIND", help="what it models, what may still be asserted, its parameters")
-    for command in (scenarios, mutants, faults):
+    nemeses = commands.add_parser("nemeses", help="list the generators of schedules")
+    nemeses.add_argument("scenario", nargs="?", metavar="SCENARIO", help="include its own, and mark those that do not apply to it")
+    for command in (scenarios, mutants, faults, nemeses):
         command.add_argument("--json", action="store_true", help="one JSON document on standard output")
     for name in ("explore", "run", "drill", "crashes", "replay", "shrink", "determinism"):
         commands.choices[name].add_argument(
@@ -86,6 +89,7 @@ def _explore(command: argparse.ArgumentParser) -> None:
         help="faults only as far as the system promises to survive them, or any; without it schedules draw either",
     )
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
+    command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help="on so many processes, to the same end (default 1)")
     command.add_argument("--dask", metavar="ADDRESS", help="on the workers of the dask.distributed scheduler there, to the same end")
     command.add_argument(
@@ -109,6 +113,7 @@ def _run(command: argparse.ArgumentParser) -> None:
     command.add_argument("--number", type=_count, metavar="N", help="which of its schedules (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
     command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help="without it the schedule draws either")
+    command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as a page")
     command.add_argument("--json", action="store_true", help="one JSON document on standard output")
 
@@ -238,6 +243,14 @@ class _Version(argparse.Action):
 
         print(f"killpoint {version('killpoint')}")  # noqa: T201  # a result, so on standard output
         parser.exit(0)
+
+
+class _Joined(argparse.Action):
+    """Join the values of a repeated option with commas."""
+
+    def __call__(self, _parser: argparse.ArgumentParser, options: argparse.Namespace, value: object, _option: str | None = None) -> None:
+        before = getattr(options, self.dest)
+        setattr(options, self.dest, value if before is None else f"{before},{value}")
 
 
 def _whole(text: str) -> int:

@@ -20,7 +20,7 @@ from rich.progress import Progress
 from ..explore.campaign import search
 from ..explore.catalog import with_faults
 from ..explore.finding import Finding, being_shrunk, expected, found
-from ..explore.generate import crossings
+from ..explore.generate import check_nemesis, crossings
 from ..explore.novelty import Novelty
 from ..explore.pointless import pointless
 from ..explore.sampling import why_slow
@@ -59,7 +59,7 @@ class _Campaign:
     def __init__(self, options: Namespace, scenario: type[Scenario], progress: Progress) -> None:
         self.options = options
         self.scenario = scenario
-        self.tally = expected(scenario)
+        self.tally = expected(scenario, options.mutant, options.nemesis)
         self.tally.scenario = options.scenario
         self.next: int = options.start
         self.novelty = Novelty()
@@ -119,6 +119,7 @@ class _Campaign:
                 first=self.next,
                 mutant=options.mutant,
                 budget=options.budget,
+                nemesis=options.nemesis,
                 reference=options.scenario,
                 each=self._count,
                 stop=stop,
@@ -135,7 +136,7 @@ class _Campaign:
     def _count(self, number: int, record: Record) -> None:
         if watching.stopped and self.tally.schedules and record.failure is None:  # it is the next one for whoever goes on
             return
-        alone = expected(self.scenario)
+        alone = Tally()
         alone.add(record)
         self.novelty.add(alone)
         self.tally.add(record)
@@ -215,6 +216,7 @@ class _Campaign:
         words += ["--mutant", options.mutant] if options.mutant else []
         words += ["--budget", options.budget] if options.budget else []
         words += ["--faults", options.faults] if options.faults else []
+        words += ["--nemesis", options.nemesis] if options.nemesis else []
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--dask", options.dask] if options.dask else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
@@ -229,6 +231,7 @@ def run(options: Namespace) -> int:
         raise UsageError(f"--start {options.start} leaves nothing to run: schedules go up to --examples {options.examples}")
     refuse_unwritable_folder(options.out)
     scenario = with_faults(sound_scenario(options.scenario, options.mutant), options.faults)
+    check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         return gather(options, scenario, MINUTE)
     interrupt = Interruptible()

@@ -29,7 +29,7 @@ __all__ = ["campaign_of", "gather", "pool_for"]
 
 def campaign_of(options: Namespace) -> Campaign:
     """What other processes need to know of this command."""
-    return Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults, judging_limit(options))
+    return Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis)
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ..explore.catalog import find_scenario
 from ..explore.finding import expected
-from ..explore.generate import generate
+from ..explore.generate import check_nemesis, generate
 from ..properties.history import Outcome
 from ..properties.output import write_whole
 from ..properties.readers.jsonl import write_history
@@ -63,13 +63,15 @@ def _what(options: Namespace) -> tuple[type[Scenario], Schedule]:
     """The scenario and the schedule that were asked for: of a file, or the N-th of a seed."""
     path = Path(options.scenario)
     if path.suffix == ".json":
-        if options.seed is not None or options.number is not None or options.mutant is not None or options.budget is not None:
-            raise UsageError("--seed, --number, --mutant and --budget choose a schedule, and this file is one: leave them out")
+        if any(getattr(options, name) is not None for name in ("seed", "number", "mutant", "budget", "nemesis")):
+            raise UsageError("--seed, --number, --mutant, --budget and --nemesis choose a schedule, and this file is one: leave them out")
         reference = reference_from(codec.header(path).scenario, path)
         found = scenario_of(reference, path)
         return found, codec.read(path, found).schedule.replace(scenario=reference)
     scenario = sound_scenario(options.scenario, options.mutant)
-    schedule = generate(scenario, options.seed or 0, options.number or 0, mutant=options.mutant, budget=options.budget)
+    check_nemesis(scenario, options.nemesis, mutant=options.mutant)
+    seed, number = options.seed or 0, options.number or 0
+    schedule = generate(scenario, seed, number, mutant=options.mutant, budget=options.budget, nemesis=options.nemesis)
     return scenario, schedule.replace(scenario=options.scenario)
 
 

@@ -165,6 +165,9 @@ class ServiceHost:
         """Say something of this host; see the Host protocol."""
         self.journal.observe(values)
 
+    def sometimes(self, name: str, condition: object = True) -> None:
+        """Do nothing: conditions are counted over many simulated runs."""
+
     def report(self) -> Value:
         """What `SERVICE` is answered with, also while the program is still reading its disk: pairs of names and values.
 

@@ -9,11 +9,12 @@ import trio
 from explore_scenarios import OneServer
 
 from killpoint import Scenario, Unknown, faults, operation, unique
-from killpoint.explore.bridges import bridging
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import Traits, generate
 from killpoint.explore.immigrants import contenders
-from killpoint.explore.plans import Intent
+from killpoint.explore.nemeses.bridge_restart import plan_bridge_restarts
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.shrink import shrink
 from killpoint.explore.size import noisy
 from killpoint.properties import Linearizable, Refusal, Specification
@@ -103,7 +104,8 @@ class ForgetsPromises(Paxos):
 
 
 def plans(*, slow=True):
-    return [bridging(1.0, "n2", PowerLoss(target="n1", duration=5.0), CLIENTS, Random(number), slow=slow) for number in range(40)]
+    crash = PowerLoss(target="n1", duration=5.0)
+    return [plan_bridge_restarts(1.0, "n2", crash, CLIENTS, Random(number), slow=slow) for number in range(40)]
 
 
 def faults_of(steps):
@@ -142,7 +144,7 @@ def test_messages_are_not_delayed_where_the_faults_were_chosen():
 @pytest.mark.parametrize("scenario", [OneServer, with_faults(Paxos, "partition"), with_faults(Paxos, "kill")])
 def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario, monkeypatch):
     before = [generate(scenario, 1, number) for number in range(20)]
-    monkeypatch.setattr("killpoint.explore.generate.BRIDGING", 1)
+    monkeypatch.setitem(ONE_IN, "bridge", 1)
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 

@@ -13,8 +13,8 @@ from explore_scenarios import OneServer, Rough
 from killpoint import Client, Host, Scenario, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.census import replacement
-from killpoint.explore.episodes import Episodes
 from killpoint.explore.generate import generate
+from killpoint.explore.nemeses.fault_pairs import FaultPairs
 from killpoint.properties import Event, Evidence, Observe, Status, Verdict
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import PowerLoss
@@ -36,7 +36,7 @@ def drawn(number: int, scale: float = 1.0) -> list[Action]:
     def volley(first: float, _gap: float, _random: Random) -> list[Call]:
         return [Call(first, "c1", "read")]
 
-    return Episodes(random, list(EVERY), CAST, scale, place, volley, lambda _fault: True).next(5.0, random)
+    return FaultPairs(random, list(EVERY), CAST, scale, place, volley, lambda _fault: True).next(5.0, random)
 
 
 def test_faults_of_an_episode_mostly_strike_one_victim_and_follow_each_other_closely() -> None:

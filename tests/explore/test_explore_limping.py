@@ -6,8 +6,9 @@ from random import Random
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import LIMPING, generate
-from killpoint.explore.limping import LEAST, MOST, limping
+from killpoint.explore.generate import generate
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.slow_disk import LEAST, MOST, inject_slow_disk
 from killpoint.sim.faults import SlowDisk
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -62,7 +63,7 @@ def slow_disks(scenario: type[Scenario]) -> list[Inject]:
 
 def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     found = slow_disks(Stores)
-    assert 60 / LIMPING / 2 < len(found) < 60 / LIMPING * 2
+    assert 60 / ONE_IN["limp"] / 2 < len(found) < 60 / ONE_IN["limp"] * 2
     assert {action.fault.target for action in found} == {"a", "b"}
     assert all(LEAST <= action.fault.seconds <= MOST for action in found)
 
@@ -74,7 +75,7 @@ def test_no_disk_is_slow_where_none_is_used_or_other_faults_or_none_were_chosen(
 
 
 def test_requests_take_longer_on_the_host_that_limps() -> None:
-    slow = limping(("a",), 3.0, Random(1))
+    slow = inject_slow_disk(("a",), 3.0, Random(1))
     calls = (Call(0.1, "c1", "write", {"value": 1}), Call(0.1, "c2", "write", {"value": 2}))
     record = run(Schedule(Stores.label(), 1, (slow, *calls)), Stores)
     took = {operation.argument: operation.completed_at - operation.invoked_at for operation in record.history.operations}

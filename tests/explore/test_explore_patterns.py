@@ -8,9 +8,9 @@ from random import Random
 from explore_scenarios import OneServer
 
 from killpoint import faults, operation, unique
-from killpoint.explore.bursts import bursting, crowded
 from killpoint.explore.generate import Traits, generate
-from killpoint.explore.relapses import relapsing
+from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
+from killpoint.explore.nemeses.double_crash import pair_crashes
 from killpoint.sim.aim import UNSYNCED
 from killpoint.sim.faults import Kill, Pause, PowerLoss
 from killpoint.sim.mix import AT_ONCE
@@ -23,7 +23,7 @@ OTHERS = (Call(0.1, "c1", "write"), Inject(0.2, Pause(target="a")), Inject(0.3, 
 
 def pairs(number: int, fault: Kill | PowerLoss, hosts: tuple[str, ...] = HOSTS) -> list[Inject]:
     """What stands in the place of a crash."""
-    changed = list(relapsing((*OTHERS, Inject(0.4, fault)), hosts, {"log"}, Random(number)))
+    changed = list(pair_crashes((*OTHERS, Inject(0.4, fault)), hosts, {"log"}, Random(number)))
     assert tuple(changed[:3]) == OTHERS
     assert all(isinstance(action, Inject) for action in changed[3:])
     return changed[3:]  # type: ignore[return-value]
@@ -87,7 +87,7 @@ def test_there_are_no_relapses_of_hosts_that_the_scenario_does_not_crash_in_both
 def test_calls_come_together_and_are_the_same_in_the_same_order() -> None:
     calls = [Call(0.1 * number, "c1", "write", {"value": number}) for number in range(1, 25)]
     for number in range(20):
-        changed = bursting((*calls, OTHERS[1]), ("c1", "c2", "c3"), Random(number))
+        changed = group_calls((*calls, OTHERS[1]), ("c1", "c2", "c3"), Random(number))
         assert OTHERS[1] in changed
         moved = sorted((action for action in changed if isinstance(action, Call)), key=lambda call: call.arguments["value"])
         assert [call.arguments for call in moved] == [call.arguments for call in calls]
@@ -98,7 +98,7 @@ def test_calls_come_together_and_are_the_same_in_the_same_order() -> None:
 
 
 def test_while_they_come_disks_are_mostly_slow_and_messages_sometimes_come_twice() -> None:
-    noises = [crowded(Noise(latency=1.0), Random(number)) for number in range(200)]
+    noises = [add_burst_noise(Noise(latency=1.0), Random(number)) for number in range(200)]
     assert {noise.latency for noise in noises} == {1.0}
     assert 100 < sum(noise.disk >= 1.0 for noise in noises) < 180
     assert 30 < sum(noise.duplicate > 0.0 for noise in noises) < 90

@@ -9,10 +9,11 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import PARTIAL, Traits, generate
-from killpoint.explore.plans import Intent
+from killpoint.explore.generate import Traits, generate
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.plans import Intent
+from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
 from killpoint.explore.population import Population
-from killpoint.explore.quorums import LEAST, MOST, contention, lateness
 from killpoint.explore.shrink import shrink
 from killpoint.explore.size import noisy
 from killpoint.properties import Linearizable, Refusal, Specification
@@ -107,7 +108,7 @@ def partial_faults(scenario):
 
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
-    assert 120 / PARTIAL / 2 < len(found) < 120 / PARTIAL * 2
+    assert 120 / ONE_IN["partial"] / 2 < len(found) < 120 / ONE_IN["partial"] * 2
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
@@ -118,11 +119,11 @@ def test_no_broadcast_is_partial_with_one_server_or_where_other_faults_or_none_w
 
 
 def test_a_short_calm_phase_limits_how_late_broadcasts_are():
-    assert max(lateness(0.3, Random(number)) for number in range(50)) == 0.1
+    assert max(draw_lateness(0.3, Random(number)) for number in range(50)) == 0.1
 
 
 def contentions():
-    return [contention(1.0, ("c1", "c2", "c3"), 0.1, 1.5, Random(number)) for number in range(40)]
+    return [plan_contention(1.0, ("c1", "c2", "c3"), 0.1, 1.5, Random(number)) for number in range(40)]
 
 
 def test_in_each_round_several_clients_change_one_thing_and_it_is_looked_at_when_their_broadcasts_have_arrived():

@@ -8,7 +8,7 @@ from random import Random
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.census import Crossing
 from killpoint.explore.generate import generate, replacements
-from killpoint.explore.races import Races
+from killpoint.explore.nemeses.pause_race import PauseRace
 from killpoint.sim.faults import Kill, Partition, Pause
 from killpoint.sim.mix import AT_ONCE, Cast
 from killpoint.sim.schedule import Call, Inject
@@ -25,7 +25,7 @@ def actions(number: int, kinds: faults.FaultMix) -> list[Call | Inject]:
     def volley(first: float, gap: float, _random: Random) -> list[Call]:
         return [Call(first + place * gap, f"c{1 + place % 3}", "write") for place in range(6)]
 
-    return Races(random, Cast(HOSTS), 3, (PREPARED, SENT), list(kinds), volley, lambda _fault: True).next(10.0, random)
+    return PauseRace(random, Cast(HOSTS), 3, (PREPARED, SENT), list(kinds), volley, lambda _fault: True).next(10.0, random)
 
 
 def test_whoever_comes_to_a_place_stands_still_there_each_for_another_while() -> None:

@@ -9,9 +9,11 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.census import Crossing, Replacement
-from killpoint.explore.generate import SLOW_NETWORK, Draft, Traits, generate
-from killpoint.explore.plans import Intent
-from killpoint.explore.rivals import Rivals
+from killpoint.explore.generate import Draft, Traits, generate
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.plans import Intent
+from killpoint.explore.nemeses.stale_leader import StaleLeader
+from killpoint.explore.nemeses.swarm import SLOW_NETWORK
 from killpoint.explore.shrink import shrink
 from killpoint.properties import KeyValue, Linearizable
 from killpoint.sim.faults import Kill
@@ -26,7 +28,7 @@ VOTED = Crossing("", "follower", "killpoint", "voted")
 
 def plans(kinds, failover=1.0, places=(VOTED,)):
     cast, replacement = Cast(HOSTS, roles=("leader",)), Replacement(failover, places, ())
-    return [Rivals(Random(number), cast, replacement, CLIENTS, list(kinds), lambda _fault: True).plan() for number in range(60)]
+    return [StaleLeader(Random(number), cast, replacement, CLIENTS, list(kinds), lambda _fault: True).plan() for number in range(60)]
 
 
 def test_a_plan_deposes_several_leaders_writes_meanwhile_and_ends_with_reads_by_all_clients():
@@ -139,7 +141,7 @@ def test_arguments_of_a_plan_come_from_whoever_asks_for_the_next_action():
 
 def test_a_system_without_leaders_has_no_such_schedules(monkeypatch):
     before = [generate(OneServer, 1, number) for number in range(10)]
-    monkeypatch.setattr("killpoint.explore.generate.RIVALLING", 1)
+    monkeypatch.setitem(ONE_IN, "rivals", 1)
     assert [generate(OneServer, 1, number) for number in range(10)] == before
 
 

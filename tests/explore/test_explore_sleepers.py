@@ -13,7 +13,8 @@ from killpoint import Client, Host, Scenario, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.census import Crossing
 from killpoint.explore.generate import generate
-from killpoint.explore.sleepers import Sleepers
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.leader_pause import LeaderPause
 from killpoint.properties import NoDuplicates
 from killpoint.sim.faults import Partition, Pause
 from killpoint.sim.mix import Cast
@@ -31,7 +32,7 @@ def rounds(number: int) -> list[tuple[Inject, list[Call]]]:
 
     crossings = (Crossing("", "leader", "killpoint", "counted"), Crossing("", "standby", "killpoint", "asked"))
     halts = list(faults.pauses() | faults.partitions())
-    made = Sleepers(random, Cast(("a", "b"), ("leader", "standby")), FAILOVER, crossings, halts, volley, lambda _fault: True)
+    made = LeaderPause(random, Cast(("a", "b"), ("leader", "standby")), FAILOVER, crossings, halts, volley, lambda _fault: True)
     actions = [made.next(10.0, random) for _ in range(4)]
     return [
         (next(one for one in several if isinstance(one, Inject)), [one for one in several if isinstance(one, Call)]) for several in actions
@@ -129,10 +130,10 @@ class Killed(Tickets):
 
 def test_systems_have_such_schedules_if_they_have_leaders_that_may_stand_still(monkeypatch: pytest.MonkeyPatch) -> None:
     before = [generate(Killed, 1, number) for number in range(10)]
-    monkeypatch.setattr("killpoint.explore.generate.SLEEPING", 1)
+    monkeypatch.setitem(ONE_IN, "sleep", 1)
     assert [generate(Killed, 1, number) for number in range(10)] == before
-    monkeypatch.setattr("killpoint.explore.generate.BURSTING", 10**9)
-    monkeypatch.setattr("killpoint.explore.generate.PARTIAL", 10**9)
-    monkeypatch.setattr("killpoint.explore.generate.RIVALLING", 10**9)
+    monkeypatch.setitem(ONE_IN, "burst", 10**9)
+    monkeypatch.setitem(ONE_IN, "partial", 10**9)
+    monkeypatch.setitem(ONE_IN, "rivals", 10**9)
     struck = [one.fault for number in range(10) for one in generate(Tickets, 1, number).actions if isinstance(one, Inject)]
     assert {(type(fault), fault.target) for fault in struck} == {(Pause, "leader"), (Partition, "leader")}

@@ -9,10 +9,11 @@ from explore_scenarios import OneServer
 from killpoint import faults, operation, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import STRAGGLING, generate
+from killpoint.explore.generate import generate
+from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.late_messages import LEAST, MOST, inject_late_messages
 from killpoint.explore.shrink import shrink
 from killpoint.explore.size import noisy
-from killpoint.explore.stragglers import LEAST, MOST, stragglers
 from killpoint.sim.faults import Duplicate, Reorder
 from killpoint.sim.schedule import Inject
 
@@ -25,7 +26,7 @@ def late_faults(scenario):
 
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     found = late_faults(OneServer)
-    assert 120 / STRAGGLING / 2 < len(found) < 120 / STRAGGLING * 2
+    assert 120 / ONE_IN["straggle"] / 2 < len(found) < 120 / ONE_IN["straggle"] * 2
     assert {type(fault) for fault in found} == {Duplicate, Reorder}
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
@@ -36,7 +37,7 @@ def test_nothing_straggles_where_other_faults_or_none_were_chosen():
 
 
 def test_a_short_calm_phase_limits_how_late_stragglers_are():
-    assert max(stragglers(("a", "b"), 3.0, 0.3, Random(number)).fault.seconds for number in range(50)) == 0.1
+    assert max(inject_late_messages(("a", "b"), 3.0, 0.3, Random(number)).fault.seconds for number in range(50)) == 0.1
 
 
 async def remembers_briefly(host):

@@ -9,7 +9,8 @@ import pytest
 from killpoint import faults
 from killpoint.explore.census import Crossing, Replacement
 from killpoint.explore.generate import generate, replacements
-from killpoint.explore.successions import Successions
+from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
+from killpoint.explore.nemeses.leader_churn import LeaderChurn
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.mix import AT_ONCE, Cast
@@ -28,7 +29,7 @@ def rounds(number: int, meanwhile: tuple[Crossing, ...] = (VOTED,), after: tuple
         return [Call(first, "c1", "read")]
 
     every = list(faults.kills() | faults.pauses())
-    made = Successions(random, CAST, Replacement(0.5, meanwhile, after), (*meanwhile, *after), every, volley, lambda _fault: True)
+    made = LeaderChurn(random, CAST, Replacement(0.5, meanwhile, after), (*meanwhile, *after), every, volley, lambda _fault: True)
     actions = [action for turn in range(made.rounds) for action in made.next(turn * made.gap, random)]
     return [action for action in actions if isinstance(action, Inject)]
 
@@ -47,13 +48,9 @@ def test_leaders_fall_or_somebody_stands_still_before_anybody_votes() -> None:
     assert 0.35 <= min(halts) < 0.5 < max(halts) <= 0.75  # back when the others look for another leader, or just after
 
 
-def test_something_is_written_after_the_last_leader_fell(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("killpoint.explore.generate.EPISODIC", 0.0)
-    monkeypatch.setattr("killpoint.explore.generate.SUCCESSIVE", 1.0)
-    monkeypatch.setattr("killpoint.explore.generate.SLEEPING", 10**9)
-    monkeypatch.setattr("killpoint.explore.generate.RIVALLING", 10**9)
+def test_something_is_written_after_the_last_leader_fell() -> None:
     for number in range(40):
-        last = generate(CivicTrust, 1, number).actions[-1]
+        last = generate(CivicTrust, 1, number, nemesis="leader-churn").actions[-1]
         assert isinstance(last, Call)
 
 
@@ -79,10 +76,10 @@ def test_many_schedules_replace_leaders_again_and_again() -> None:
 
 
 def test_some_schedules_disturb_the_leader_once_and_then_only_call(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("killpoint.explore.generate.RIVALLING", 10**9)
+    monkeypatch.setitem(ONE_IN, "rivals", 10**9)
     single = 0
     for number in range(200):
-        actions = generate(CivicTrust, 3, number).actions
+        actions = generate(CivicTrust, 3, number, nemesis=DEFAULT).actions
         blows = [action for action in actions if isinstance(action, Inject) and action.at > 0]
         if len(blows) == 2 and getattr(blows[0].fault, "target", None) == "leader" and blows[1].boundary is not None:
             single += blows[0].at == blows[1].at and isinstance(actions[-1], Call)

@@ -1,44 +1,53 @@
-"""Rivals: a deposed leader comes back with a log of its own, while clients write.
+"""Stale leaders: a deposed leader returns with a log of its own while clients write.
 
-A system that is judged only by what its clients see shows a bad change of leader only if something was written at the wrong moment, and is
-read before it is overwritten.  So a plan has a few rounds that each depose the leader, then deposes one more, and ends with reads.  All its
-calls are about the same thing.  A round is one of these:
+Properties that see only clients notice a bad change of leader only if a write comes at the wrong moment and is read before it is
+overwritten.  So a plan has a few rounds that each depose the leader, deposes one more, and ends with reads.  All its calls are about the
+same key.  A round is one of these:
 
-- *Diverging logs.*  The deposed leader takes writes that it cannot commit, its successor commits fewer, and the first is back when the
-  second falls.  This finds a view change that prefers the longest log.
-- *A short reign.*  Something is committed just before the leader falls, a host misses a part of the takeover, and the successor falls
-  before it has repaired that.  This finds a follower that cuts its log before it has the new one.
-- *An early return.*  The leader is back, and takes writes, while a host stands still in the middle of the takeover.  This finds a voter
-  that still follows the old leader.
+- *Diverging logs.*  The deposed leader takes writes that it cannot commit, and its successor commits fewer.  The first is back when the
+  second is deposed.  This finds a view change that prefers the longest log.
+- *A short reign.*  A write commits just before the leader is deposed, and one host misses a part of the takeover.  The successor is deposed
+  before it has repaired that host.  This finds a follower that truncates its log before it has the new one.
+- *An early return.*  The old leader is back and takes writes while another host is paused in the middle of the takeover.  This finds a
+  voter that still follows the old leader.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 import msgspec
 
-from ..sim.fault import ANY, Fault
-from ..sim.faults import Partition
-from ..sim.mix import Cast, drawn
-from ..sim.schedule import Boundary, Inject
-from .census import Replacement, log_uniform
-from .episodes import Kind
-from .plans import Intent, Plan, intents, ordered
-from .successions import CRASHES
+from ...sim.fault import ANY, Fault
+from ...sim.faults import Partition
+from ...sim.mix import Cast, drawn
+from ...sim.schedule import Action, Boundary, Inject
+from ..census import Replacement, log_uniform
+from .base import built_in
+from .context import Context
+from .kinds import Kind, aim, with_tag
+from .plans import Intent, Plan, draw_intents, sort_steps
 
-__all__ = ["DEPOSING", "Rivals"]
-
-DEPOSING = ("partition", "pause", *CRASHES)
-"""Kinds of fault, by name, of which there must be one."""
+__all__ = ["StaleLeader", "stale_leader"]
 
 
-class Rivals:
-    """Draws the plan of one schedule.
+@built_in("a first role that one host holds at a time and another takes over, and a fault tagged crash or halt")
+def stale_leader(ctx: Context) -> Iterator[Action] | None:
+    """Depose the leader between writes, bring it back as its successor is deposed, and read at the end."""
+    if ctx.failover is None or not ctx.with_tag("crash", "halt"):
+        return None
+    ctx.unlimited()  # the next leader is deposed while the previous one is still away
+    return ctx.follow(StaleLeader(ctx.random, ctx.cast, ctx.failover, ctx.clients, ctx.kinds, ctx.place.can_retarget).plan())
 
-    `replacement` is what the census knows of how a leader is replaced, and `kinds` are the scenario's kinds of fault.  `may_strike_others`
-    says whether a fault may be given another target than it was drawn with.  All times are multiples of the time that a replacement takes.
+
+class StaleLeader:
+    """Draws the plan of one schedule.  Its private methods count time in multiples of the failover time.
+
+    Args:
+        replacement: The calibration's measurement of a change of leader.
+        kinds: The scenario's mix.
+        may_strike_others: Returns True if a fault's target may be replaced.
     """
 
     def __init__(
@@ -55,13 +64,13 @@ class Rivals:
         self._failover = replacement.seconds
         self._places = [*replacement.meanwhile, *replacement.after]
         self._clients = clients
-        self._kinds = [kind for kind in kinds if kind[0] in DEPOSING]
-        self._may_strike_others = may_strike_others
+        self._kinds = with_tag(kinds, cast, "crash", "halt")
+        self._can_retarget = may_strike_others
 
     def plan(self) -> Plan:
-        """The whole plan, in order."""
+        """Draw the whole plan, in order of time."""
         random = self._random
-        at = random.uniform(1.5, 2.5)  # a leader is there after about as long as it takes to replace one
+        at = random.uniform(1.5, 2.5)  # the first election takes about as long as a failover
         plan: Plan = []
         rounds = [self._diverging_logs, self._short_reign, self._early_return]
         for draw in random.choices(rounds, [1, 2, 2], k=random.choice([1, 1, 2, 3])):  # the first needs the least luck
@@ -71,7 +80,7 @@ class Rivals:
         plan.append(self._depose(at, random.uniform(2.0, 4.0)))
         for wait in (1.5, 4.0):
             plan += self._calls(at + wait, len(self._clients), changing=False)
-        return ordered(plan)
+        return sort_steps(plan)
 
     def _diverging_logs(self, at: float) -> tuple[Plan, float]:
         random = self._random
@@ -99,28 +108,27 @@ class Rivals:
         return steps + self._calls(at + reign - 0.8, 1, changing=False), reign
 
     def _calls(self, at: float, count: int, *, changing: bool) -> list[Intent]:
-        return intents(at * self._failover, self._clients, count, self._random, changing=changing)
+        return draw_intents(at * self._failover, self._clients, count, self._random, changing=changing)
 
     def _depose(self, at: float, lasting: float, preferred: str = "") -> Inject:
         return Inject(round(at * self._failover, 4), self._fault(self._cast.roles[0], lasting, preferred))
 
-    def _in_takeover(self, fell: float, lasting: float, preferred: str = "") -> Inject:
-        """A fault of whoever comes to one place, mostly a kill point, while a leader that has fallen is being replaced."""
+    def _in_takeover(self, deposed: float, lasting: float, preferred: str = "") -> Inject:
+        """Hit the host that reaches one injection point, usually a kill point, while the deposed leader is being replaced."""
         random = self._random
         points = [place for place in self._places if place.sort == "killpoint"]
         places = points if points and random.random() < 0.8 else self._places
-        at, fault = round((fell + 0.5) * self._failover, 4), self._fault(ANY, lasting, preferred)
+        at, fault = round((deposed + 0.5) * self._failover, 4), self._fault(ANY, lasting, preferred)
         if not places:
             return Inject(at, fault, Boundary(ANY, "send"))
         place = random.choice(places)
         return Inject(at, fault, Boundary(ANY, place.event, phase=place.phase))
 
     def _fault(self, target: str, lasting: float, preferred: str) -> Fault:
-        """Mostly of the preferred kind, if the scenario has that; a partition mostly isolates."""
+        """Draw a fault, usually of the preferred kind.  A partition usually isolates its target."""
         random = self._random
         kinds = [kind for kind in self._kinds if kind[0] == preferred]
         fault = drawn(random.choice(kinds if kinds and random.random() < 0.8 else self._kinds), random, self._cast)
         if isinstance(fault, Partition) and random.random() < 0.8:
             fault = msgspec.structs.replace(fault, shape="isolate")
-        target = target if self._may_strike_others(fault) else getattr(fault, "target", target)
-        return msgspec.structs.replace(fault, target=target, duration=round(lasting * self._failover, 4))
+        return aim(fault, target, round(lasting * self._failover, 4), self._can_retarget)

@@ -1,0 +1,95 @@
+"""Draw the client calls of one schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+from typing import Protocol
+
+import msgspec
+
+from ...properties.history import Value
+from ...sim.scenario import OperationSpec, Scenario, unique
+from ...sim.schedule import Call
+from .plans import Intent
+
+__all__ = ["Arguments", "CallDrawer"]
+
+
+class Arguments(Protocol):
+    """A source of arguments for operations."""
+
+    def __call__(self, random: Random, description: object) -> Value:
+        """Draw one value from a Hypothesis strategy or a sequence."""
+        ...
+
+
+class CallDrawer:
+    """Draws calls of `operations`, which this schedule picks in proportion to `weights`."""
+
+    def __init__(
+        self, scenario: type[Scenario], operations: Sequence[OperationSpec], weights: Sequence[float], arguments: Arguments
+    ) -> None:
+        self.arguments = arguments
+        self._hosts = tuple(scenario.hosts)
+        self._clients = scenario.client_names()
+        self._operations = operations
+        self._weights = weights
+        self._unique = 0
+        self._subjects: dict[int, dict[str, Value]] = {}
+
+    def any_call(self, at: float, random: Random) -> Call:
+        """Draw a call of any operation."""
+        (spec,) = random.choices(self._operations, self._weights)
+        return self.call(at, spec, random)
+
+    def call(self, at: float, spec: OperationSpec, random: Random, shared: dict[str, Value] | None = None) -> Call:
+        """Draw a call of one operation, reusing and extending the argument values in `shared`.
+
+        Host names are never shared, because calls about the same key should reach different hosts.
+        """
+        values: dict[str, Value] = {}
+        for name, description in spec.arguments.items():
+            if description is unique:
+                self._unique += 1
+                values[name] = self._unique
+            elif shared is not None and name in shared:
+                values[name] = shared[name]
+            else:
+                value = values[name] = self.arguments(random, description)
+                if shared is not None and not (isinstance(value, str) and value in self._hosts):
+                    shared[name] = value
+        return Call(at, random.choice(self._clients), spec.name, values)
+
+    def fill_in(self, intent: Intent, random: Random) -> Call:
+        """Draw the operation and the arguments of a planned call."""
+        spec = self._pick(self._guess(random, writes=intent.changing), random)
+        shared = self._subjects.setdefault(intent.subject, {}) if random.random() < 0.85 else None
+        return msgspec.structs.replace(self.call(intent.at, spec, random, shared), client=intent.client)
+
+    def writes_then_reads(self, first: float, gap: float, random: Random) -> list[Call]:
+        """Draw one or two writes and then reads, `gap` seconds apart.  Clients take turns and usually share their arguments."""
+        clients = random.sample(self._clients, len(self._clients))
+        shared: dict[str, Value] | None = {} if random.random() < 0.8 else None
+        calls: list[Call] = []
+        for _ in range(random.choice([1, 1, 2])):
+            writes, reads = self._guess(random, writes=True), self._guess(random, writes=False)
+            specs = [self._pick(writes, random) for _ in range(random.choice([1, 2]))]
+            specs += [self._pick(reads, random)] * random.choice([1, 2, 4, 8])
+            for spec in specs:
+                call = self.call(round(first + len(calls) * gap, 4), spec, random, shared)
+                calls.append(msgspec.structs.replace(call, client=clients[len(calls) % len(clients)]))
+        return calls
+
+    def _guess(self, random: Random, *, writes: bool) -> Sequence[int]:
+        """Return the indices of the writes, or of the reads.
+
+        An operation with a `unique` argument counts as a write.  That is only a guess, so all operations are returned now and then.
+        """
+        every = range(len(self._operations))
+        indices = [index for index in every if (unique in self._operations[index].arguments.values()) == writes]
+        return indices if indices and random.random() < 0.85 else every
+
+    def _pick(self, indices: Sequence[int], random: Random) -> OperationSpec:
+        (index,) = random.choices(indices, [self._weights[index] for index in indices])
+        return self._operations[index]

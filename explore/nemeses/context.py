@@ -1,0 +1,246 @@
+"""The state of the schedule that is being drawn, and the helpers that a nemesis draws with."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from random import Random
+from typing import Protocol
+
+import msgspec
+
+from ...properties.history import Value
+from ...sim.clock import UPTIME
+from ...sim.fault import Fault
+from ...sim.mix import FaultMix, drawn
+from ...sim.noise import keyed_integer
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ...sim.validation import validated
+from ..census import Crossing, Replacement
+from .calls import Arguments, CallDrawer
+from .kinds import Kind, aim, with_tag
+from .placement import Placement
+from .plans import Intent, Plan
+from .swarm import SLOW_NETWORK, Swarm, draw_noise
+
+__all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
+
+MAX_ACTIONS = 200
+"""A schedule ends after this many actions, so a nemesis may yield for ever."""
+
+
+class NotApplicableError(Exception):
+    """The scenario lacks something that the nemesis needs, so another nemesis draws the schedule."""
+
+
+class Rounds(Protocol):
+    """A generator of groups of related actions."""
+
+    def next(self, at: float, random: Random) -> list[Action]:
+        """Draw the round that starts at `at` seconds, in order of time."""
+        ...
+
+
+def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
+    """Return the kinds of fault to draw.  A planted bug may add kinds that the correct system does not promise to survive."""
+    return scenario.faults if getattr(scenario, "chosen_faults", False) else scenario.mutant(mutant).faults
+
+
+class Context:
+    """What a nemesis knows about the scenario and about the schedule that it is drawing.  Killpoint creates it.
+
+    Attributes:
+        random: The only source of randomness that a nemesis may use.
+        scenario: The scenario class.
+        hosts: The names of the system's hosts.
+        clients: The names of the client hosts.
+    """
+
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        random: Random,
+        *,
+        seed: int,
+        mutant: str | None,
+        budget: str | None,
+        points: Callable[[], Sequence[Crossing]],
+        failover: Callable[[], Replacement | None] | None,
+        selects: Callable[[str, int], bool],
+        arguments: Arguments,
+    ) -> None:
+        problem = validated(scenario)
+        if problem is not None:
+            raise ScenarioError(problem)
+        operations = [spec for spec in scenario.operations().values() if spec.weight > 0]
+        if not operations:
+            raise ScenarioError(f"{scenario.__name__} has no operations: mark at least one async method with @operation")
+        self.random = random
+        self.scenario = scenario
+        self.cast = scenario.cast()
+        self.hosts = self.cast.hosts
+        self.clients = scenario.client_names()
+        self.selects = selects
+        """Return True for one schedule in N, independently for each key and without using `random`."""
+        self.header = Schedule(
+            scenario=scenario.label(),
+            seed=seed,
+            noise=draw_noise(random),
+            settings={name: random.choice(list(values)) if len(values) > 1 else values[0] for name, values in scenario.settings.items()},
+            mutant=mutant,
+            budget=budget or ("quorum-safe" if random.random() < 0.6 else "unlimited"),
+            uptime=UPTIME,
+        )
+        self.budget_is_free = budget is None
+        self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
+        self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
+        """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
+        self.swarm = Swarm(random, self.kinds, operations, points())
+        self.place = Placement(self.cast, self.swarm)
+        self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments)
+        self.used: list[str] = []
+        """The names of the nemeses that have contributed to this schedule."""
+        self.refusals: dict[str, str] = {}
+        """Why each user's nemesis that raised `NotApplicableError` does not apply."""
+        self._failover = failover
+
+    # -- for any nemesis --------------------------------------------------------------------------
+
+    @property
+    def leader(self) -> str:
+        """The scenario's first role.  As a target it means the host that has this role when the fault is injected.
+
+        Raises:
+            NotApplicableError: the scenario declares no roles.
+        """
+        if not self.cast.roles:
+            raise NotApplicableError("it needs a leader, and the scenario has no `roles`")
+        return self.cast.roles[0]
+
+    @property
+    def failover_seconds(self) -> float | None:
+        """The virtual time that the system takes to replace a killed leader, or None if it has no single leader."""
+        return None if self.failover is None else self.failover.seconds
+
+    @property
+    def end(self) -> float:
+        """The virtual time up to which the main nemesis draws actions.  A background fault should last this long."""
+        return self.swarm.start + self.swarm.span
+
+    def fault(self, tag: str, *, target: str | None = None, duration: float | None = None) -> Fault:
+        """Draw a fault from the scenario's mix.
+
+        Args:
+            tag: A tag such as `"crash"` or `"cut"`, or the name of a kind such as `"power-loss"`.
+            target: A host or a role.  It is drawn if not given.
+            duration: Virtual seconds, where 0 means until all faults end.  It is drawn if not given.
+
+        Raises:
+            NotApplicableError: the mix has no such fault.
+        """
+        kinds = [kind for kind in self.kinds if kind[0] == tag] or self.with_tag(tag)
+        if not kinds:
+            raise NotApplicableError(f"it needs a fault with the tag or kind {tag!r}, and the scenario's `faults` have none")
+        fault = drawn(self.random.choice(kinds), self.random, self.cast)
+        duration = fault.duration if duration is None else duration
+        return aim(fault, target or "", duration, lambda each: target is not None and self.place.can_retarget(each))
+
+    def inject(
+        self, at: float, tag: str, *, target: str | None = None, duration: float | None = None, boundary: Boundary | None = None
+    ) -> Inject:
+        """Draw a fault as `fault` does, and inject it at `at` seconds or at the first `boundary` after that time."""
+        return Inject(round(at, 4), self.fault(tag, target=target, duration=duration), boundary)
+
+    def call(self, at: float, operation: str | None = None, /, *, client: str | None = None, **arguments: Value) -> Call:
+        """Draw a call at `at` seconds.  The operation, the client and each argument are drawn if not given.
+
+        Raises:
+            ScenarioError: the scenario has no such operation.
+        """
+        operations = self.scenario.operations()
+        if operation is None:
+            call = self.calls.any_call(round(at, 4), self.random)
+        elif operation in operations:
+            call = self.calls.call(round(at, 4), operations[operation], self.random)
+        else:
+            raise ScenarioError(f"{self.scenario.label()} has no operation {operation!r}; it has {', '.join(operations)}")
+        return Call(call.at, client or call.client, call.operation, {**call.arguments, **arguments})
+
+    def operations(self, at: float, gap: float = 0.01) -> list[Call]:
+        """Draw one or two writes and then reads of the same keys, `gap` seconds apart from `at` on."""
+        return self.calls.writes_then_reads(at, gap, self.random)
+
+    def unlimited(self) -> None:
+        """Let this schedule impair any number of hosts, unless the user has asked for a budget."""
+        if self.budget_is_free:
+            self.header = self.header.replace(budget="unlimited")
+
+    # -- for the built-in nemeses -----------------------------------------------------------------
+
+    @property
+    def calibrating(self) -> bool:
+        """True while the calibration runs themselves are drawn."""
+        return self._failover is None
+
+    @property
+    def failover(self) -> Replacement | None:
+        """The calibration's measurement of a change of leader, or None if there is no single leader."""
+        return None if self._failover is None else self._failover()
+
+    def with_tag(self, *tags: str) -> list[Kind]:
+        """Return the entries of the mix that have at least one of the tags."""
+        return with_tag(self.kinds, self.cast, *tags)
+
+    def stream(self, key: str) -> Random:
+        """Return a generator of its own for `key`, so that an optional addition does not shift the rest of the schedule."""
+        return Random(keyed_integer(self.header.seed, key))
+
+    def set_noise(self, **amounts: float) -> None:
+        """Change some amounts of this schedule's noise."""
+        self.header = self.header.replace(noise=msgspec.structs.replace(self.header.noise, **amounts))
+
+    def follow(self, plan: Plan) -> Iterator[Action]:
+        """Return the actions of a plan, whose calls are filled in one at a time."""
+        self.swarm.start, self.swarm.span = 0.0, plan[-1].at
+        if self.header.noise.latency >= SLOW_NETWORK:  # the times of a plan assume a network of ordinary speed
+            self.set_noise(latency=0.0)
+        return (self.calls.fill_in(step, self.random) if isinstance(step, Intent) else step for step in plan)
+
+    def repeat(
+        self,
+        rounds: Rounds,
+        *,
+        gap: float,
+        span: float,
+        regular: bool = False,
+        offset: float = 0.0,
+        write_first: bool = False,
+        write_last: bool = False,
+    ) -> Iterator[Action]:
+        """Return rounds for `span` seconds.
+
+        Args:
+            rounds: Draws each round.
+            gap: The mean time from one round to the next.  The gaps are exponential unless `regular`.
+            span: The time after which no round starts.
+            regular: Make each gap exactly `gap`.
+            offset: Shift the first round by this many seconds.
+            write_first: Start with calls, so that the first fault has data to lose.
+            write_last: End with a write.  Only a new write shows whether all hosts follow the last leader.
+        """
+        self.swarm.span = span
+
+        def draw(time: float, *, write: bool) -> Iterator[Action]:
+            while True:
+                time += gap if regular else self.random.expovariate(1.0 / gap)
+                at = round(self.swarm.start + time, 4)
+                if time > span:
+                    yield from self.operations(at)[:1] if write_last else ()
+                    return
+                before = self.operations(at) if write else []
+                write = False
+                actions = [*before, *rounds.next(before[-1].at if before else at, self.random)]
+                time = max(time, actions[-1].at - self.swarm.start)
+                yield from actions
+
+        return draw(offset, write=write_first)

@@ -1,0 +1,61 @@
+"""The mix of nemeses that a scenario gets unless it sets `nemesis`.
+
+Each key of `ONE_IN` is part of a hash.  Changing one changes which numbered schedules use that nemesis.
+"""
+
+from __future__ import annotations
+
+from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
+from .bridge_restart import bridge_restart
+from .bursts import bursts
+from .double_crash import crash_pairs, double_crash
+from .fault_pairs import fault_pairs
+from .late_messages import late_messages
+from .leader_churn import leader_churn, single_failover
+from .leader_pause import leader_pause
+from .pause_race import pause_race
+from .poisson import poisson, targeted
+from .quorum_contention import can_contend, partial_broadcasts, quorum_contention
+from .slow_disk import slow_disk
+from .stale_leader import stale_leader
+
+__all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
+
+ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
+ONE_IN |= {"relapse": 12, "burst": 8}
+"""How rarely each key selects a schedule."""
+
+
+def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
+    """Use a nemesis in the schedules that `key` selects.  Unlike with `chance`, a new share leaves the other schedules as they are."""
+    return when(lambda ctx: ctx.selects(key, ONE_IN[key]), nemesis)
+
+
+DEFAULT_MAIN = first_of(
+    _if_selected("partial", when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))),
+    _if_selected("bridge", bridge_restart),
+    _if_selected("rivals", stale_leader),
+    _if_selected("relapse rounds", double_crash),
+    _if_selected("sleep", leader_pause),
+    # Kill points give `targeted` much to choose from, so it gets a larger share when there are any.
+    when(lambda ctx: ctx.scenario.killpoints, chance(0.25, fault_pairs), otherwise=chance(0.5, fault_pairs)),
+    when(
+        lambda ctx: not ctx.calibrating,
+        chance(0.45, first_of(leader_churn, pause_race), otherwise=_if_selected("once", single_failover)),
+    ),
+    when(lambda ctx: ctx.swarm.points, chance(0.8, targeted)),
+    poisson,
+)
+
+DEFAULT_WITHOUT_REWRITES = with_background(
+    DEFAULT_MAIN,
+    when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)),
+    when(lambda ctx: ctx.adds_faults, _if_selected("straggle", late_messages)),
+    when(lambda ctx: ctx.adds_faults, _if_selected("partial", partial_broadcasts)),
+)
+
+DEFAULT = with_rewrites(
+    DEFAULT_WITHOUT_REWRITES,
+    when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
+    _if_selected("burst", bursts),
+)

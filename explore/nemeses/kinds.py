@@ -1,0 +1,40 @@
+"""Select kinds of fault from a scenario's mix by tag, and aim drawn faults."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from random import Random
+from typing import TypeAlias
+
+import msgspec
+
+from ...sim.fault import Fault
+from ...sim.mix import Cast, Draw, drawn
+
+__all__ = ["Kind", "aim", "tags_of", "with_tag"]
+
+Kind: TypeAlias = tuple[str, Draw]
+"""An entry of a `FaultMix`: a name and the function that draws such a fault."""
+
+
+def tags_of(kind: Kind, cast: Cast) -> frozenset[str]:
+    """Return the tags of the fault class that a mix entry draws.
+
+    An entry with a name of its own is sampled once to find its class.  It has no tags if the sample targets a host outside the system,
+    because crashing such a host does nothing to a leader or a quorum.
+    """
+    if kind[0] in Fault.registry:
+        return Fault.registry[kind[0]].tagged()
+    sample = drawn(kind, Random(0), cast)
+    return frozenset() if getattr(sample, "target", None) in cast.outsiders else sample.tagged()
+
+
+def with_tag(kinds: Sequence[Kind], cast: Cast, *tags: str) -> list[Kind]:
+    """Return the entries that have at least one of the tags, in their order."""
+    return [kind for kind in kinds if not tags_of(kind, cast).isdisjoint(tags)]
+
+
+def aim(fault: Fault, target: str, duration: float, can_retarget: Callable[[Fault], bool]) -> Fault:
+    """Return the fault with a new duration in seconds, and with a new target if `can_retarget` allows that."""
+    changes = {"target": target} if can_retarget(fault) else {}
+    return msgspec.structs.replace(fault, duration=duration, **changes)

@@ -1,0 +1,41 @@
+"""Late messages: some messages, or duplicates of them, arrive up to a second late.
+
+Noise delays and duplicates messages by milliseconds.  The receiver's state has rarely changed by then, so a handler that is not idempotent
+does no visible harm.  A retrying proxy or a stalled queue delivers a message after newer writes, after a restart, or in another term.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+
+from ...sim.packets import Duplicate, Reorder
+from ...sim.schedule import Action, Inject
+from ..census import log_uniform
+from .base import BACKGROUND, built_in
+from .context import Context
+
+__all__ = ["inject_late_messages", "late_messages"]
+
+LEAST, MOST = 0.03, 1.0
+"""The range of delays in seconds."""
+
+RATES = (0.05, 0.3, 0.3)
+"""Shares of the messages.  Higher ones would flood a protocol that answers every message, since the answers are duplicated too."""
+
+
+@built_in(part=BACKGROUND)
+def late_messages(ctx: Context) -> list[Action]:
+    """Deliver some messages, or duplicates of them, up to a second late."""
+    return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"))]
+
+
+def inject_late_messages(hosts: Sequence[str], until: float, calm: float, random: Random) -> Inject:
+    """Return the fault that delays messages of one host, or of all, from the start to `until` seconds.
+
+    Every message arrives within the first third of the recovery phase of `calm` seconds, so that liveness can still be checked.
+    """
+    kind = random.choice([Duplicate, Duplicate, Reorder])
+    target = random.choice([random.choice(hosts), "all"]) if len(hosts) > 1 else hosts[0]
+    seconds = round(min(log_uniform(random, LEAST, MOST), calm / 3), 3)
+    return Inject(0.0, kind(target=target, rate=random.choice(RATES), seconds=seconds, duration=round(until, 4)))

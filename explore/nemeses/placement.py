@@ -1,0 +1,79 @@
+"""Decide whether a drawn fault is injected at its time or waits for an injection point."""
+
+from __future__ import annotations
+
+from random import Random
+
+import msgspec
+
+from ...sim.aim import UNSYNCED
+from ...sim.fault import ANY, Fault
+from ...sim.faults import Pause, PowerLoss
+from ...sim.mix import Cast
+from ...sim.schedule import Boundary, Inject
+from ..census import choose
+from .swarm import Swarm
+
+__all__ = ["Placement"]
+
+
+class Placement:
+    """Turns faults into actions, with the probabilities of one schedule's swarm configuration."""
+
+    def __init__(self, cast: Cast, swarm: Swarm) -> None:
+        self._cast = cast
+        self._swarm = swarm
+
+    def can_retarget(self, fault: Fault) -> bool:
+        """Return True if the fault has a target that may be replaced.  A fault drawn for a host outside the system keeps its target."""
+        return getattr(fault, "target", None) not in (None, *self._cast.outsiders)
+
+    def anywhere(self, at: float, fault: Fault, random: Random) -> Inject:
+        """Place a fault that is unrelated to the others."""
+        swarm = self._swarm
+        if isinstance(fault, PowerLoss) and random.random() < swarm.at_unsynced:
+            return self._before_sync(at, fault, random)
+        if not swarm.points or random.random() >= swarm.at_point:
+            return Inject(at, fault)
+        return self._at_point(at, fault, random)
+
+    def at_target(self, at: float, fault: Fault, random: Random) -> Inject:
+        """Place a fault whose target matters.  If it waits, it usually waits for an injection point of that target."""
+        swarm = self._swarm
+        if not swarm.points:
+            return Inject(at, fault)
+        if isinstance(fault, PowerLoss) and random.random() < swarm.at_unsynced:
+            return self._before_sync(at, fault, random)
+        if isinstance(fault, Pause) and random.random() < 0.8:
+            # A host that is paused between receiving a message and handling it acts on stale information when it resumes.
+            return Inject(at, fault, Boundary(self._host_of(fault), "deliver"))
+        chance = random.random()
+        if chance < 0.5 or "crash" not in fault.tagged():  # the exact start matters little for a fault that lasts
+            return Inject(at, fault)
+        if chance < 0.75:
+            return self._at_point(at, fault, random)
+        point = choose(random, swarm.points)
+        return Inject(at, fault, Boundary(self._host_of(fault), point.event, 1 + min(int(random.expovariate(0.5)), 40)))
+
+    def _before_sync(self, at: float, fault: PowerLoss, random: Random) -> Inject:
+        """Make a power loss wait until its target, or any host, has unsynced data."""
+        host = self._host_of(fault)
+        if host != ANY and self.can_retarget(fault) and random.random() < 0.5:
+            host = ANY
+            fault = msgspec.structs.replace(fault, target=ANY)
+        return Inject(at, fault, Boundary(host, UNSYNCED, 1 + min(int(random.expovariate(0.3)), 40)))
+
+    def _at_point(self, at: float, fault: Fault, random: Random) -> Inject:
+        point = choose(random, self._swarm.points)
+        host = point.role or ANY
+        # The fault usually hits the host at the injection point, and sometimes another host at that moment.
+        if self.can_retarget(fault) and random.random() < 0.75:
+            fault = msgspec.structs.replace(fault, target=host)
+        phase = point.phase if random.random() < 0.8 else ""
+        ordinal = 1 + min(int(random.expovariate(self._swarm.ordinal_rate)), 40)
+        return Inject(at, fault, Boundary(host, point.event, ordinal, phase))
+
+    def _host_of(self, fault: Fault) -> str:
+        """Return the fault's target if that is one host or a role, and `any` otherwise."""
+        target = getattr(fault, "target", None)
+        return target if target in (*self._cast.hosts, *self._cast.roles, *self._cast.outsiders) else ANY

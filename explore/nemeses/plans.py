@@ -1,0 +1,33 @@
+"""Plans: short schedules whose times are drawn up front, and whose operations are filled in later by the `Context`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from random import Random
+from typing import NamedTuple, TypeAlias
+
+from ...sim.schedule import Inject
+
+__all__ = ["Intent", "Plan", "draw_intents", "sort_steps"]
+
+
+class Intent(NamedTuple):
+    """A write (`changing`) or a read at `at` seconds.  Calls with the same `subject` usually get the same arguments."""
+
+    at: float
+    client: str
+    changing: bool
+    subject: int = 0
+
+
+Plan: TypeAlias = list[Inject | Intent]
+
+
+def draw_intents(at: float, clients: Sequence[str], count: int, random: Random, *, changing: bool) -> list[Intent]:
+    """Return simultaneous calls by `count` different clients."""
+    return [Intent(round(at, 4), client, changing) for client in random.sample(clients, count)]
+
+
+def sort_steps(steps: Iterable[Inject | Intent]) -> Plan:
+    """Sort steps by time.  Simultaneous steps keep their order."""
+    return sorted(steps, key=lambda step: step.at)

@@ -1,0 +1,71 @@
+"""Find the nemesis that draws a scenario's schedules, by default or by the names given to `--nemesis`."""
+
+from __future__ import annotations
+
+from difflib import get_close_matches
+
+from ...sim.scenario import Scenario, ScenarioError
+from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, when, with_background, with_rewrites
+from .default import DEFAULT, DEFAULT_MAIN
+from .key_theft import key_theft
+from .poisson import poisson
+
+__all__ = ["available", "requested", "select"]
+
+THEFT = "theft"
+"""The key for which `generate` selects every third schedule exactly, instead of one in three at random."""
+
+_THEFTS = when(lambda ctx: ctx.selects(THEFT, 3), key_theft)
+_STANDARD = with_rewrites(DEFAULT, _THEFTS)
+
+
+def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
+    """Return the built-in nemeses and the scenario's own, by name."""
+    own = None if scenario is None else scenario.nemesis
+    return _STANDARD.named() | ({} if own is None else as_nemesis(own).named())
+
+
+def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -> Nemesis:
+    """Return a nemesis that applies to every schedule.  It falls back on `poisson` if the chosen one does not apply.
+
+    Args:
+        scenario: Its `nemesis` attribute is used if the argument is None.
+        nemesis: A nemesis, or names separated by commas.  One of the named main nemeses draws each schedule, or a default one if none is
+            named.  Every named background nemesis and rewrite is applied to every schedule.
+
+    Raises:
+        ScenarioError: a name is unknown.
+    """
+    if nemesis is None:
+        return _STANDARD if scenario.nemesis is None else with_rewrites(first_of(scenario.nemesis, poisson), _THEFTS)
+    if not isinstance(nemesis, str):
+        return first_of(nemesis, poisson)
+    named = _look_up(scenario, nemesis)
+    mains, backgrounds, rewrites = ([each for each in named if each.part == part] for part in (MAIN, BACKGROUND, REWRITE))
+    main = first_of(any_of(*mains), poisson) if mains else DEFAULT_MAIN
+    return with_rewrites(with_background(main, *backgrounds), *rewrites)
+
+
+def requested(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -> list[Nemesis]:
+    """Return the nemeses that the user has asked for by name or has written, and so expects to see used."""
+    if isinstance(nemesis, str):
+        return _look_up(scenario, nemesis)
+    chosen = scenario.nemesis if nemesis is None else nemesis
+    if chosen is None:
+        return []
+    return [each for name, each in as_nemesis(chosen).named().items() if name not in DEFAULT.named() or not _contains(chosen, DEFAULT)]
+
+
+def _contains(outer: NemesisLike, inner: Nemesis) -> bool:
+    return outer is inner or any(_contains(child, inner) for child in getattr(outer, "children", ()))
+
+
+def _look_up(scenario: type[Scenario], names: str) -> list[Nemesis]:
+    known = available(scenario)
+    wanted = [name.strip().replace("_", "-") for name in names.split(",")]
+    for name in wanted:
+        if name not in known:
+            near = get_close_matches(name, known, n=1)
+            hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}"
+            raise ScenarioError(f"{scenario.label()} has no nemesis {name!r}; {hint}")
+    return [known[name] for name in dict.fromkeys(wanted)]

@@ -1,0 +1,65 @@
+"""The swarm configuration: the choices that one schedule makes before it draws any action.
+
+Each schedule uses only some kinds of fault and some kinds of noise (swarm testing, Groce et al. 2012).  That finds more bugs than an even
+mixture, because some bugs need a fault *not* to happen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+
+from ...sim.scenario import OperationSpec
+from ...sim.schedule import Noise
+from ..census import Crossing, log_uniform
+from .kinds import Kind
+
+__all__ = ["SLOW_NETWORK", "Swarm", "draw_noise"]
+
+SLOW_NETWORK = 10.0
+"""The amount of latency noise from which messages come close to typical timeouts."""
+
+
+class Swarm:
+    """The rates and probabilities of one schedule.  A nemesis may adjust them before it draws.  Times are virtual seconds."""
+
+    def __init__(self, random: Random, kinds: Sequence[Kind], operations: Sequence[OperationSpec], points: Sequence[Crossing]) -> None:
+        self.faults = [kind for kind in kinds if random.random() < 0.6] or ([random.choice(kinds)] if kinds else [])
+        self.call_gap = log_uniform(random, 0.02, 0.4)
+        self.fault_gap = log_uniform(random, 0.04, 0.8)
+        self.at_point = random.choice([0.0, 0.5, 0.9, 0.9])
+        """The share of faults that wait for an injection point instead of a time."""
+        self.span = log_uniform(random, 1.0, 5.0)
+        self.ordinal_rate = random.choice([0.3, 1.5, 1.5])
+        """The rate of the exponential distribution of how many hits on its injection point a fault lets pass."""
+        self.duration_scale = random.choice([0.1, 0.5, 1.0])
+        self.restarts_at_once = random.choice([0.0, 0.0, 0.5, 1.0])
+        """The share of crashed hosts that restart while messages to them are still in flight, as under a supervisor."""
+        self.weights = [spec.weight * random.choice([0.25, 1.0, 1.0, 3.0]) for spec in operations]
+        self.start = random.choice([0.0, 0.4, 0.4])
+        """The time of the first action.  Most schedules let the system start up first."""
+        self.points = points
+        self.uses_disk = any(point.sort == "disk" for point in points)
+        self.at_unsynced = random.choice([0.0, 0.5, 1.0]) if self.uses_disk else 0.0
+        """The share of power losses that wait until the disk holds unsynced data."""
+        self.role: str | None = None
+        """If set, all faults target the host with this role."""
+
+
+def draw_noise(random: Random) -> Noise:
+    """Draw the noise of one schedule.  Three in ten have none."""
+
+    def amount(least: float, most: float) -> float:
+        return round(log_uniform(random, least, most), 4) if random.random() < 0.5 else 0.0
+
+    if random.random() < 0.3:
+        return Noise()
+    return Noise(
+        # With latencies close to the timeouts, messages of different elections meet.
+        latency=amount(0.1, 5.0) if random.random() < 0.5 else round(log_uniform(random, SLOW_NETWORK, 60.0), 4),
+        loss=amount(0.001, 0.1),
+        duplicate=amount(0.001, 0.1),
+        reorder=amount(0.001, 0.3),
+        tasks=amount(0.01, 0.5),
+        disk=amount(0.1, 10.0),
+    )

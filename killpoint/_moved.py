@@ -1,0 +1,100 @@
+"""Keep the import paths and names of released versions working after their code has moved.
+
+An old module path imports as a small module that forwards to the new one, so every class keeps a single identity.  No warning is raised,
+because that would break projects that turn warnings into errors.  Type checkers and `mock.patch` do not see through the forwarding.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping, Sequence
+from importlib import import_module
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Any
+
+__all__ = ["MOVED", "install"]
+
+MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
+    "explore.bridges": ("explore.nemeses.bridge_restart", {"bridging": "plan_bridge_restarts"}),
+    "explore.bursts": ("explore.nemeses.bursts", {"bursting": "group_calls", "crowded": "add_burst_noise"}),
+    "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
+    "explore.generate": (
+        "explore.generate",
+        {"LIMPING": 2, "PARTIAL": 6, "STRAGGLING": 6, "SLOW_NETWORK": "explore.nemeses.swarm:SLOW_NETWORK"},
+    ),
+    "explore.limping": ("explore.nemeses.slow_disk", {"limping": "inject_slow_disk"}),
+    "explore.plans": ("explore.nemeses.plans", {"intents": "draw_intents", "ordered": "sort_steps"}),
+    "explore.quorums": (
+        "explore.nemeses.quorum_contention",
+        {"bare_quorums": "inject_partial_broadcasts", "contention": "plan_contention", "lateness": "draw_lateness"},
+    ),
+    "explore.races": ("explore.nemeses.pause_race", {"Races": "PauseRace", "HALTS": ("pause", "partition")}),
+    "explore.relapses": ("explore.nemeses.double_crash", {"Relapses": "DoubleCrash", "relapsing": "pair_crashes"}),
+    "explore.rivals": (
+        "explore.nemeses.stale_leader",
+        {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")},
+    ),
+    "explore.sleepers": ("explore.nemeses.leader_pause", {"Sleepers": "LeaderPause"}),
+    "explore.stragglers": ("explore.nemeses.late_messages", {"stragglers": "inject_late_messages"}),
+    "explore.successions": (
+        "explore.nemeses.leader_churn",
+        {"Successions": "LeaderChurn", "killpoints": "prefer_killpoints", "CRASHES": "explore.nemeses.double_crash:CRASHES"},
+    ),
+}
+"""For each old module: the new module, which may be the same, and the old names that it lacks.
+
+An old name maps to a name in the new module, to `module:name`, or to the value of a constant that is no longer used.
+"""
+
+_PREFIX = f"{__package__}."
+
+
+def _look_up(old: str, name: str) -> Any:
+    new, names = MOVED[old]
+    target = names.get(name, name)
+    if not isinstance(target, str):
+        return target
+    module, _, attribute = target.rpartition(":")
+    if name in names or (new != old and not name.startswith("__")):
+        found = import_module(_PREFIX + (module or new))
+        if hasattr(found, attribute):
+            return getattr(found, attribute)
+    elif name == "__all__" and new != old:
+        return list(dict.fromkeys([*getattr(import_module(_PREFIX + new), "__all__", ()), *names]))
+    raise AttributeError(f"module {_PREFIX + old!r} has no attribute {name!r}")
+
+
+class _Forwarder(Loader):
+    """Gives a module its old names.  `real` loads the module first if it still exists."""
+
+    def __init__(self, real: Loader | None) -> None:
+        self._real = real
+
+    def exec_module(self, module: ModuleType) -> None:
+        old = module.__name__.removeprefix(_PREFIX)
+        vars(module)["__getattr__"] = lambda name: _look_up(old, name)
+        if self._real is not None and module.__spec__ is not None:
+            module.__loader__ = module.__spec__.loader = self._real
+            self._real.exec_module(module)
+
+
+class _Finder(MetaPathFinder):
+    def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        old = fullname.removeprefix(_PREFIX)
+        if old == fullname or old not in MOVED:
+            return None
+        if MOVED[old][0] != old:
+            return ModuleSpec(fullname, _Forwarder(None), is_package=any(other.startswith(f"{old}.") for other in MOVED))
+        for finder in sys.meta_path:
+            spec = None if isinstance(finder, _Finder) else finder.find_spec(fullname, path, target)
+            if spec is not None:
+                spec.loader = _Forwarder(spec.loader)
+                return spec
+        return None
+
+
+def install() -> None:
+    """Add the finder for old paths.  It comes first, because it also adds old names to modules that have stayed."""
+    sys.meta_path.insert(0, _Finder())

@@ -1,0 +1,37 @@
+"""`killpoint nemeses [SCENARIO]`: list the nemeses that `--nemesis` accepts."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+from ..explore.generate import check_nemesis
+from ..explore.nemeses.selection import available
+from ..report.verdicts import columns
+from ..report.wording import clean
+from ..sim.scenario import Scenario, ScenarioError
+from .arguments import VALID
+from .console import print_json, show
+from .scenarios import sound_scenario
+
+__all__ = ["run"]
+
+
+def run(options: Namespace) -> int:
+    """List the nemeses.  With a scenario, include its own and mark those that do not apply."""
+    scenario = None if options.scenario is None else sound_scenario(options.scenario, None)
+    nemeses = available(scenario)
+    refusals = {name: "" if scenario is None else _refusal(scenario, name) for name in nemeses}
+    if options.json:
+        applies = {name: {} if scenario is None else {"applies": not refusal} for name, refusal in refusals.items()}
+        print_json({name: {"part": each.part, "about": each.about, "needs": each.needs, **applies[name]} for name, each in nemeses.items()})
+    else:
+        show(columns([(clean(name), each.part, clean(refusals[name] or each.about)) for name, each in nemeses.items()]))
+    return VALID
+
+
+def _refusal(scenario: type[Scenario], name: str) -> str:
+    try:
+        check_nemesis(scenario, name)
+    except ScenarioError as error:
+        return f"(does not apply: {str(error).partition(': ')[2]})"
+    return ""

@@ -1,0 +1,58 @@
+"""Nemeses draw the faults of a schedule and the calls around them.  Combine the built-in ones, or write your own::
+
+    def isolate_then_read(ctx):
+        yield ctx.inject(1.0, "cut", target=ctx.random.choice(ctx.hosts), duration=2.0)
+        yield from ctx.operations(1.1)
+
+    class Mine(Scenario):
+        nemesis = nemeses.chance(0.3, isolate_then_read, otherwise=nemeses.DEFAULT)
+
+`killpoint nemeses` lists them.
+"""
+
+from .explore.nemeses.base import Nemesis, any_of, chance, first_of, when, with_background, with_rewrites
+from .explore.nemeses.bridge_restart import bridge_restart
+from .explore.nemeses.bursts import bursts
+from .explore.nemeses.context import Context, NotApplicableError
+from .explore.nemeses.default import DEFAULT
+from .explore.nemeses.double_crash import crash_pairs, double_crash
+from .explore.nemeses.fault_pairs import fault_pairs
+from .explore.nemeses.key_theft import key_theft
+from .explore.nemeses.late_messages import late_messages
+from .explore.nemeses.leader_churn import leader_churn, single_failover
+from .explore.nemeses.leader_pause import leader_pause
+from .explore.nemeses.pause_race import pause_race
+from .explore.nemeses.poisson import poisson, targeted
+from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
+from .explore.nemeses.slow_disk import slow_disk
+from .explore.nemeses.stale_leader import stale_leader
+
+__all__ = [
+    "DEFAULT",
+    "Context",
+    "Nemesis",
+    "NotApplicableError",
+    "any_of",
+    "bridge_restart",
+    "bursts",
+    "chance",
+    "crash_pairs",
+    "double_crash",
+    "fault_pairs",
+    "first_of",
+    "key_theft",
+    "late_messages",
+    "leader_churn",
+    "leader_pause",
+    "partial_broadcasts",
+    "pause_race",
+    "poisson",
+    "quorum_contention",
+    "single_failover",
+    "slow_disk",
+    "stale_leader",
+    "targeted",
+    "when",
+    "with_background",
+    "with_rewrites",
+]

@@ -1,0 +1,184 @@
+"""Nemeses can be selected, combined and written by users, and users' own kinds of fault take part through tags."""
+
+import json
+from collections import Counter
+from functools import partial
+
+import pytest
+from explore_scenarios import OneServer
+from replicated_register import ReplicatedRegister
+
+from killpoint import Call, Inject, faults, nemeses
+from killpoint.cli import main
+from killpoint.explore.campaign import search
+from killpoint.explore.catalog import reference_to
+from killpoint.explore.finding import expected
+from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
+from killpoint.explore.nemeses.selection import available
+from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.authors import AuthorError
+from killpoint.sim.fault import Fault
+from killpoint.sim.scenario import ScenarioError
+
+
+def isolate_then_read(ctx):
+    yield from ctx.operations(1.1)
+    yield ctx.inject(1.0, "cut", target="n1", duration=2.0)
+
+
+class Mine(ReplicatedRegister):
+    nemesis = nemeses.chance(0.3, isolate_then_read, otherwise=nemeses.DEFAULT)
+
+
+def usage(scenario, count=100, **options):
+    return Counter(name for number in range(count) for name in generate_named(scenario, 1, number, **options).nemeses)
+
+
+def test_every_built_in_nemesis_is_used_by_default_for_some_scenario():
+    used = usage(CivicTrust, 300) + usage(ReplicatedRegister, 300)
+    assert set(used) == set(available())
+    assert {name.replace("-", "_") for name in used} <= set(nemeses.__all__)
+
+
+def test_a_selected_main_nemesis_draws_every_schedule_alone():
+    assert usage(CivicTrust, 20, nemesis="stale-leader") == {"stale-leader": 20}
+
+
+def test_selected_mains_share_the_schedules_and_backgrounds_and_rewrites_join_all():
+    used = usage(CivicTrust, 40, nemesis="leader-pause, poisson,slow_disk,bursts")
+    assert used["slow-disk"] == used["bursts"] == used["leader-pause"] + used["poisson"] == 40
+    assert min(used.values()) >= 10
+
+
+def test_a_users_nemesis_gets_its_share_and_its_actions_are_sorted():
+    mine = [each.schedule for number in range(100) if "isolate-then-read" in (each := generate_named(Mine, 1, number)).nemeses]
+    assert 15 <= len(mine) <= 45
+    for schedule in mine:
+        first, *calls = schedule.actions
+        assert (first.at, type(first.fault), first.fault.target, first.fault.duration) == (1.0, faults.Partition, "n1", 2.0)
+        assert calls
+        assert all(isinstance(call, Call) for call in calls)
+
+
+def test_a_users_nemesis_is_selected_by_name_and_finds_the_bug():
+    record = search(Mine, seed=1, examples=10, nemesis="isolate-then-read")
+    assert record.nemeses == ("isolate-then-read",)
+    assert record.failure.name == "Linearizable(Register)"
+
+
+def test_users_write_backgrounds_and_rewrites_too():
+    def flaky_n3(ctx):
+        yield ctx.inject(0.5, "partition", target="n3", duration=ctx.end)
+
+    def only_c1(ctx, actions):
+        return [action for action in actions if getattr(action, "client", "c1") == "c1"]
+
+    class Layered(ReplicatedRegister):
+        nemesis = nemeses.with_rewrites(nemeses.with_background(isolate_then_read, flaky_n3), only_c1)
+
+    for nemesis in (None, "isolate-then-read,flaky-n3,only-c1"):
+        background, main_fault, *calls = generate(Layered, 1, 0, nemesis=nemesis).actions
+        assert (background.fault.target, main_fault.fault.target) == ("n3", "n1")
+        assert background.fault.duration > 1.1
+        assert {call.client for call in calls} == {"c1"}
+
+
+def test_a_nemesis_may_yield_for_ever():
+    def endless(ctx):
+        at = 0.0
+        while True:
+            yield ctx.call(at := at + 0.1, "write", client="c2")
+
+    actions = generate(ReplicatedRegister, 1, 0, nemesis=endless).actions
+    assert [action.arguments["value"] for action in actions] == list(range(1, MAX_ACTIONS + 1))
+
+
+@pytest.mark.parametrize(
+    ("function", "complaint"),
+    [
+        (lambda ctx: [ctx.operations(1.0)], "a list, which is not an action: use `yield from`"),
+        (lambda ctx: [ctx.fault("cut")], "a Partition, which is not an action"),
+        (lambda ctx: [ctx.inject(1.0, "cut", target="n9")], "there is no host or role 'n9'"),
+        (lambda ctx: [ctx.call(-1.0)], "virtual time starts at 0"),
+        (lambda ctx: [ctx.call(1.0, "wirte")], "no operation 'wirte'"),
+        (lambda ctx: 1 / 0, r"ZeroDivisionError.*test_explore_nemeses\.py:\d+"),
+    ],
+)
+def test_a_mistake_in_a_nemesis_is_reported_in_one_sentence(function, complaint):
+    with pytest.raises(AuthorError, match=complaint):
+        generate(ReplicatedRegister, 1, 0, nemesis=function)
+
+
+def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise():
+    class NoPartitions(OneServer):
+        nemesis = nemeses.first_of(partial(isolate_then_read), nemeses.DEFAULT)
+
+    with pytest.raises(ScenarioError, match=r"isolate-then-read does not apply to NoPartitions: it needs a fault with the tag .* 'cut'"):
+        check_nemesis(NoPartitions, "isolate-then-read")
+    with pytest.raises(ScenarioError, match="leader-churn does not apply to OneServer: it needs a first role"):
+        check_nemesis(OneServer, "leader-churn")
+    with pytest.raises(ScenarioError, match="no nemesis 'posson'; did you mean poisson"):
+        check_nemesis(OneServer, "posson")
+    tally = expected(NoPartitions)
+    search(NoPartitions, seed=1, examples=3, each=lambda _, record: tally.add(record))
+    assert [line for line in tally.warnings if "nemesis" in line] == ["The nemesis isolate-then-read drew no schedule."]
+
+
+@pytest.mark.parametrize("scenario", [CivicTrust, type("Custom", (CivicTrust,), {"nemesis": nemeses.leader_churn})])
+def test_a_third_of_the_schedules_steal_a_key_if_the_scenario_declares_that(scenario):
+    schedules = [generate(scenario, 5, number) for number in range(60)]
+    thefts = [any(isinstance(getattr(action, "fault", None), faults.CompromiseKey) for action in each.actions) for each in schedules]
+    assert sum(thefts) >= 20
+    assert all([action.at for action in each.actions] == sorted(action.at for action in each.actions) for each in schedules)
+
+
+@pytest.fixture
+def own_registry(monkeypatch):
+    monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
+
+
+@pytest.mark.parametrize("nemesis", ["leader-churn", "stale-leader", "targeted", "fault-pairs"])
+def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
+    class Reboot(Fault, frozen=True):
+        tags = frozenset({"crash"})
+        target: str
+
+    class Blackout(Fault, frozen=True):
+        tags = ("crash",)
+
+    class Tagged(CivicTrust):
+        faults = Reboot.mix() | Blackout.mix()
+
+    Reboot.strike = Blackout.strike = lambda self, world: faults.FaultOutcome("nothing")
+    drawn = [generate_named(Tagged, 1, number, nemesis=nemesis) for number in range(15)]
+    injected = [action.fault for each in drawn for action in each.schedule.actions if isinstance(action, Inject)]
+    assert {each.nemeses for each in drawn} == {(nemesis,)}
+    assert {type(fault) for fault in injected} == {Reboot, Blackout}
+    assert "leader" in {fault.target for fault in injected if isinstance(fault, Reboot)}
+
+
+def test_a_class_that_replaces_a_built_in_fault_gets_a_warning(own_registry):
+    with pytest.warns(UserWarning, match="Pause replaces Killpoint's own fault"):
+
+        class Pause(Fault, frozen=True):
+            pass
+
+
+def test_the_command_line_selects_lists_and_counts_nemeses(tmp_path, capsys):
+    reference = reference_to(OneServer)
+    explore = ["explore", reference, "--examples", "4", "--out", str(tmp_path), "--json", "--nemesis", "poisson"]
+    assert main([*explore, "--nemesis", "bursts"]) == 0
+    assert json.loads(capsys.readouterr().out)["summary"]["nemeses"] == {"poisson": 4, "bursts": 4}
+    assert main([*explore, "--nemesis", "leader-churn"]) == 3
+    assert "leader-churn does not apply" in capsys.readouterr().err
+    assert main(["nemeses", reference_to(Mine), "--json"]) == 0
+    listed = json.loads(capsys.readouterr().out)
+    assert (listed["isolate-then-read"]["applies"], listed["leader-churn"]["applies"]) == (True, False)
+
+
+def test_a_results_file_belongs_to_one_selection_of_nemeses(tmp_path, capsys):
+    explore = ["explore", reference_to(OneServer), "--examples", "2", "--results", str(tmp_path / "r.db"), "--out", str(tmp_path)]
+    assert main([*explore, "--nemesis", "targeted"]) == 0
+    assert "targeted 2" in capsys.readouterr().out
+    assert main(explore) == 3
+    assert "has results with the nemesis targeted, not None" in capsys.readouterr().err
