@@ -20,6 +20,7 @@ from types import MappingProxyType
 
 import msgspec
 
+from ..properties.output import write_whole
 from ..report.tally import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.verdicts import indented
@@ -35,8 +36,9 @@ from .nemeses.selection import requested
 from .patience import seconds_in
 from .retold import retold
 from .shrink import Shrinker, Shrunk
+from .stale import strike_notes
 
-__all__ = ["UNSHRUNK", "Finding", "being_shrunk", "expected", "file_name", "found", "limit", "next_step", "save"]
+__all__ = ["UNSHRUNK", "Finding", "being_shrunk", "encode_run", "expected", "file_name", "found", "limit", "next_step", "save"]
 
 UNSHRUNK = ".unshrunk.json"
 """How the name of a file ends whose schedule is still being shrunk, or was when its process ended."""
@@ -123,13 +125,18 @@ def next_step(filed: codec.Filed, record: Record) -> int:
     return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0
 
 
+def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
+    """Return the schedule file of a run: its schedule, its failure if it has one, the faults that struck, and the digest of the code."""
+    verdict = record.failure
+    failure = None if verdict is None else codec.Failure(*verdict.signature, verdict.reason, record.digest)
+    code = scenario.mutant(record.schedule.mutant).code_digest()
+    return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **notes})
+
+
 def _write(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
     """Write a file whose name survives a power cut, as its content does."""
-    verdict = record.failure
-    assert verdict is not None, "only a failing run is worth keeping"
-    property_name, kind = verdict.signature
-    failure = codec.Failure(property_name, kind, verdict.reason, record.digest)
-    codec.write(path, record.schedule, failure=failure, code=scenario.mutant(record.schedule.mutant).code_digest(), notes=notes)
+    assert record.failure is not None, "only a failing run is worth keeping"
+    write_whole(path, [encode_run(record, scenario, notes).encode()])
     with suppress(OSError):  # there are file systems that cannot sync folders
         folder = os.open(path.parent, os.O_RDONLY)
         try:

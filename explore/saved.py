@@ -21,15 +21,17 @@ from ..sim.session import run
 from .catalog import refers_to
 from .finding import UNSHRUNK
 from .retold import retold
+from .stale import stale_warning
 
 __all__ = ["Saved", "saved_failures"]
 
 
 class Saved(msgspec.Struct, frozen=True):
-    """A schedule that was saved because it failed, and how it runs now."""
+    """A schedule that was saved because it failed, and how it runs now.  `stale` is the result of `stale_warning`."""
 
     path: Path
     record: Record
+    stale: str | None = None
 
     @property
     def shrunk(self) -> bool:
@@ -68,11 +70,12 @@ def saved_failures(
             header = codec.header(path)
             if header.mutant != mutant or budget not in (None, header.budget) or not refers_to(header.scenario, scenario, path):
                 continue
-            schedule = codec.read(path, scenario).schedule
+            filed = codec.read(path, scenario)
+            schedule = filed.schedule
             faults = {action.fault.kind() for action in schedule.actions if isinstance(action, Inject)}
             if chosen is not None and faults and not faults & chosen:
                 continue
             if stop():
                 return
             record = run(schedule, scenario)
-            yield Saved(path, record if record.failure is None else retold(record, scenario))
+            yield Saved(path, record if record.failure is None else retold(record, scenario), stale_warning(filed, record, scenario))

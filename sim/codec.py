@@ -11,7 +11,7 @@
       {"at": 0.25, "fault": "power-loss", "target": "leader", "keep": "none", "duration": 1.0,
        "boundary": {"host": "leader", "event": "disk:fsync", "ordinal": 2}}],
      "failure": {"property": "Durable", "kind": "lost", "digest": "..."},
-     "made_by": {"killpoint": "0.1.0", "python": "3.13.0", "trio": "0.35.0"}, "code": "1f0c..."}
+     "made_by": {"killpoint": "0.1.0", "behaviour": "1", "python": "3.13.0", "trio": "0.35.0"}, "code": "1f0c..."}
 
 Nothing in a file is ever evaluated or unpickled.  Reading says what is wrong with a file in one sentence with the line: not JSON, cut
 off, made by a newer Killpoint, an unknown fault, a field of the wrong type, times that go backwards.  Writing is atomic.
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from .scenario import Scenario
 
 __all__ = [
+    "BEHAVIOUR",
     "FORMAT",
     "Failure",
     "Filed",
@@ -53,6 +54,9 @@ __all__ = [
 ]
 
 FORMAT = "killpoint.schedule/1"
+BEHAVIOUR = 1
+"""The version of the simulator's behaviour.  Raise it with every change that gives an existing schedule another run digest."""
+
 _NOTES = ("failure", "made_by", "code")
 _FIELDS = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
@@ -88,7 +92,7 @@ def versions() -> Mapping[str, str]:
     """The versions that a run depends on: those of this process, looked up once, which takes some milliseconds."""
     from importlib.metadata import version  # noqa: PLC0415  # slow to import, and needed only when a file is written
 
-    return {"killpoint": version("killpoint"), "python": platform.python_version(), "trio": version("trio")}
+    return {"killpoint": version("killpoint"), "behaviour": str(BEHAVIOUR), "python": platform.python_version(), "trio": version("trio")}
 
 
 # -- writing ----------------------------------------------------------------------------------------

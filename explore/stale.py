@@ -1,0 +1,116 @@
+"""Detect saved schedules that pass only because their faults no longer strike.
+
+A schedule aims its faults at times, roles and boundaries.  After a change to the scenario or to the simulator a fault can miss, and the
+run then passes without meeting the situation that the schedule was saved for.  The notes in the file identify the cause: the faults that
+struck, the digest of the scenario's source files, and the version of the simulator's behaviour (`codec.BEHAVIOUR`).
+"""
+
+from __future__ import annotations
+
+from ..report.text import action_text
+from ..report.wording import clean, idle_text
+from ..sim import codec
+from ..sim.codec import Filed
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Inject, MessageNoise
+from ..sim.session import run
+
+__all__ = ["stale_warning", "strike_notes"]
+
+STRUCK = "actions that struck"
+"""The note in `made_by` that lists the positions of the faults that struck, separated by spaces."""
+
+_LISTED = 3
+"""The number of missed faults that a warning names."""
+
+
+def strike_notes(record: Record) -> dict[str, str]:
+    """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults struck."""
+    return {STRUCK: " ".join(map(str, sorted(_struck(record))))}
+
+
+def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str | None:
+    """Return a warning if a saved schedule passes while faults that it relied on no longer strike.
+
+    Cost: one more run, if the schedule passes and overrides the noise of single messages.
+
+    Args:
+        filed: the content of the file, from `codec.read`.
+        record: the run of `filed.schedule` with today's code.
+        scenario: the scenario class, without the mutant applied.
+
+    Returns:
+        One line that names the missed faults and says whether the scenario or Killpoint changed.  None if the run fails, if its faults
+        still strike, or if the file records neither a failure nor strikes.
+    """
+    noted = filed.made_by.get(STRUCK)
+    if record.failure is not None or (filed.failure is None and noted is None):
+        return None
+    if filed.failure is not None and filed.failure.digest == record.digest:
+        return None
+    faults = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)]
+    expected = faults if noted is None else [place for place in faults if str(place) in noted.split()]
+    struck = _struck(record)
+    missed = [_describe_miss(record, place) for place in expected if place not in struck]
+    still_strikes = len(missed) < len(expected)
+    if any(isinstance(override, MessageNoise) for override in record.schedule.overrides):
+        if _overrides_apply(record, scenario):
+            still_strikes = True
+        else:
+            missed.append("the messages that it drops, delays or duplicates are not sent at those times")
+    if not missed:
+        return None
+    listed = "; ".join(missed[:_LISTED]) + (f"; and {len(missed) - _LISTED} more" if len(missed) > _LISTED else "")
+    if not still_strikes:
+        finding = f"This schedule no longer tests anything: it passes, but none of its faults strikes ({listed})."
+    elif noted is None:
+        finding = (
+            f"This schedule may no longer test anything: it passes, but some of its faults do not strike ({listed}). "
+            "The file does not record whether they struck when it was saved."
+        )
+    else:
+        finding = f"This schedule no longer tests what it was saved for: it passes, but some of its faults no longer strike ({listed})."
+    return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
+
+
+def _struck(record: Record) -> set[int]:
+    return {strike.action for strike in record.strikes if strike.struck}
+
+
+def _describe_miss(record: Record, place: int) -> str:
+    what = " ".join(action_text(record.schedule.actions[place])).strip()
+    strike = next((strike for strike in record.strikes if strike.action == place), None)
+    return f"{what} {'did not strike' if strike is None else idle_text(strike.effect, strike.detail)}"
+
+
+def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:
+    """Return True if at least one override of the schedule names a message that the run sends."""
+    applied = {override.key for override in run(record.schedule, scenario, keep_noise=True, judge=False).noise}
+    return any(override.key in applied for override in record.schedule.overrides if isinstance(override, MessageNoise))
+
+
+def _describe_cause(filed: Filed, scenario: type[Scenario]) -> str:
+    """Say whether the scenario or Killpoint changed since the file was saved."""
+    now, then = codec.versions(), {name: clean(text, 40) for name, text in filed.made_by.items()}
+    code = scenario.mutant(filed.schedule.mutant).code_digest()
+    scenario_changed = filed.code not in ("", code)
+    if not filed.code:
+        of_scenario = "The file does not record the scenario's code"
+    else:
+        of_scenario = f"The scenario's code {'has changed' if scenario_changed else 'is unchanged'}"
+    # Every release that wrote no such note had the first behaviour.
+    behaviour = then.get("behaviour", "1" if "killpoint" in then else None)
+    killpoint_changed = behaviour not in (None, now["behaviour"])
+    if behaviour is None:
+        of_killpoint = "the file does not record which Killpoint saved it"
+    elif killpoint_changed:
+        of_killpoint = f"Killpoint's simulator has changed (behaviour version {behaviour} then, {now['behaviour']} now)"
+    else:
+        of_killpoint = f"Killpoint's simulator is unchanged (behaviour version {behaviour})"
+    sentence = f"{of_scenario}, and {of_killpoint}."
+    if scenario_changed or killpoint_changed:
+        return sentence
+    others = [f"{name} ({then[name]} then, {now[name]} now)" for name in ("python", "trio") if then.get(name, now[name]) != now[name]]
+    suspects = ", ".join([*others, "the modules that the scenario imports"])
+    return f"{sentence} Look for a change in {suspects} or the file itself."
