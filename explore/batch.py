@@ -14,13 +14,12 @@ import msgspec
 
 from ..properties.patience import watching
 from ..report.tally import Tally
-from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .alarm import ticking
 from .campaign import search
 from .catalog import find_scenario, with_faults
-from .finding import expected
+from .finding import encode_run, expected
 from .patience import LONGEST, Patience, listening, longest
 from .sampling import Sampler
 
@@ -116,9 +115,7 @@ def _failed(scenario: type[Scenario], number: int, record: Record) -> Failed:
     verdict = record.failure
     assert verdict is not None
     name, kind = verdict.signature
-    failure = codec.Failure(name, kind, verdict.reason, record.digest)
-    text = codec.encode(record.schedule, failure=failure, code=scenario.mutant(record.schedule.mutant).code_digest())
-    return Failed(number, name, kind, verdict.reason, len(record.schedule.actions), text)
+    return Failed(number, name, kind, verdict.reason, len(record.schedule.actions), encode_run(record, scenario))
 
 
 @cache

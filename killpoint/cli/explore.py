@@ -64,6 +64,7 @@ class _Campaign:
         self.next: int = options.start
         self.novelty = Novelty()
         self.mended = 0
+        self.stale: list[str] = []
         """How many schedules that had failed before passed this time."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
         self._progress = progress
@@ -182,7 +183,10 @@ class _Campaign:
         for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
             if saved.record.failure is not None:
                 return saved
-            self.mended += 1
+            if saved.stale is None:
+                self.mended += 1
+            else:
+                self.stale.append(f"{saved.path}: {saved.stale}")
         return None
 
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:
@@ -271,6 +275,7 @@ def refuse_unwritable_folder(folder: Path) -> None:
 def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: bool) -> None:
     console = result_console()
     options = campaign.options
+    show(campaign.stale, console)
     if isinstance(finding, Saved):
         show([*finding.lines(), f"Go on:    {campaign.command(300)}, or delete {finding.path}"], console)
         return
@@ -299,6 +304,7 @@ def _print_json(campaign: _Campaign, finding: Finding | Saved | None, *, stopped
             "start": options.start,
             "next": campaign.next,
             "interrupted": stopped,
+            "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,
             "summary": json.loads(as_json(campaign.tally)),
             "lately": {"schedules": later, "with_something_new": fresh},
