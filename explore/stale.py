@@ -11,6 +11,7 @@ from ..report.text import action_text
 from ..report.wording import clean, idle_text
 from ..sim import codec
 from ..sim.codec import Filed
+from ..sim.debugging import ignoring_breakpoints
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Inject, MessageNoise
@@ -86,7 +87,8 @@ def _describe_miss(record: Record, place: int) -> str:
 
 def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:
     """Return True if at least one override of the schedule names a message that the run sends."""
-    applied = {override.key for override in run(record.schedule, scenario, keep_noise=True, judge=False).noise}
+    with ignoring_breakpoints():
+        applied = {override.key for override in run(record.schedule, scenario, keep_noise=True, judge=False).noise}
     return any(override.key in applied for override in record.schedule.overrides if isinstance(override, MessageNoise))
 
 

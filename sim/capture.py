@@ -67,6 +67,21 @@ class HostOutput(io.TextIOBase):
         """As everywhere."""
         return "utf-8"
 
+    # `input()` offers line editing only if these three describe the terminal.
+
+    @property
+    def errors(self) -> str | None:  # type: ignore[override]
+        """The error handler of the real stream.  Hosts have none."""
+        return self.real.errors if running.machine() is None else None
+
+    def fileno(self) -> int:
+        """Return the descriptor of the real stream.  Hosts have none."""
+        return self.real.fileno() if running.machine() is None else super().fileno()
+
+    def isatty(self) -> bool:
+        """Return True if the real stream is a terminal and the caller is not a host."""
+        return running.machine() is None and self.real.isatty()
+
     def close(self) -> None:
         """The stream is everybody's."""
 
@@ -149,7 +164,7 @@ class HostWarnings:
         """A coroutine was freed that never began."""
         world = self._world
         machine = world.running
-        if machine is None:
+        if machine is None or running.in_debugger():
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
             where, made_there = _let_go(sys._getframe(1))

@@ -196,6 +196,13 @@ class Chronicle:
                 detail["failed"] = failed
             self.traced(index, "disk", machine.name, None, detail)
 
+    def last_checksum(self) -> int:
+        """Return the CRC-32 of the data of the disk operation that is being traced.  Only the digest records it."""
+        kind, *_, checksum = self.digest.entries[-1]
+        assert kind == 6
+        assert isinstance(checksum, int)
+        return checksum
+
     def passed_killpoint(self, machine: Machine, name: str) -> None:
         """A host stands at a kill point."""
         index = self.next_index()

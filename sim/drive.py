@@ -14,8 +14,10 @@ import traceback
 from types import TracebackType
 from typing import TYPE_CHECKING
 
+from . import debugging
 from .capture import HostLogs, HostOutput, HostWarnings
 from .frames import is_program
+from .interpose import running
 from .interpose.switch import Interposition
 from .trio_driver import TaskTrap, driving
 from .watchdog import Alarm, NeverYieldsError, watchdog
@@ -40,11 +42,12 @@ class Drive:
         self._trap = trap
         self._depth = 0
         self._rang = False
+        self._aborted: BaseException | None = None
         self.listener = HostLogs(world)
         self.levels: dict[logging.Logger, int] = {}
         """Of loggers that hosts have changed, what they were before."""
         self._level: int | None = None
-        self._streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
+        self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
         self._warnings = HostWarnings(world)
         self._interposition = Interposition(world)
 
@@ -60,9 +63,11 @@ class Drive:
         self._root = root.level
         root.setLevel(min(root.level, logging.INFO) if self._level is None else self._level)
         watchdog.watch(self._world)  # before the streams are changed: its thread keeps what it finds
-        for name, stream in self._streams.items():
-            stream.real = getattr(sys, name)
-            setattr(sys, name, stream)
+        attributes = vars(sys)  # not `setattr`, which `debugging.guard_streams` intercepts at a debugger's prompt
+        for name, stream in self.streams.items():
+            stream.real, attributes[name] = attributes[name], stream
+        if debugging.is_traced():
+            debugging.guard_streams()
         self._warnings.__enter__()
         self._interposition.__enter__()
         if self.collecting:
@@ -77,8 +82,11 @@ class Drive:
             self._blame(alarm)
         self._interposition.__exit__()
         self._warnings.__exit__()
-        for name, stream in self._streams.items():
-            setattr(sys, name, stream.real)
+        attributes = vars(sys)
+        for name, stream in self.streams.items():
+            attributes[name] = stream.real
+        if not running.driven():
+            debugging.release_streams()
         root = logging.getLogger()
         self._level = root.level  # as the hosts have set it
         root.setLevel(self._root)
@@ -86,8 +94,16 @@ class Drive:
             self._world.estate.note()
             gc.enable()
         self._trio.__exit__(kind, error, trace)
+        if self._aborted is not None:
+            aborted, self._aborted = self._aborted, None
+            raise aborted from None
         # An alarm may ring at the very end of the slice that it is for, and be heard only here.
         return self._rang and isinstance(error, NeverYieldsError)
+
+    def abort(self, error: BaseException) -> None:
+        """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""
+        self._world.stopped = True
+        self._aborted = error
 
     def check(self) -> bool:
         """After a slice: if the watchdog had to break it off, the host is to blame, and the run is over."""

@@ -28,7 +28,7 @@ def is_program(filename: str) -> bool:
     name = filename.replace("\\", "/")
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False
-    return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith("/outcome/_impl.py"))
+    return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
 
 
 def is_checker(filename: str) -> bool:

@@ -358,6 +358,10 @@ class Engine:
         result = self._runner.main_task_outcome
         return result.error if isinstance(result, outcome.Error) else None
 
+    def tasks(self) -> list[Task]:
+        """Return the host's tasks, the oldest first."""
+        return sorted(self._runner.tasks, key=lambda task: task._counter)
+
     def where(self) -> str:
         """`file:line in function` of the innermost frame of the host's busiest task, for messages about hosts that spin."""
         tasks = sorted(self._runner.tasks, key=lambda task: (task._schedule_points, task._counter))

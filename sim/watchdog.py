@@ -8,7 +8,7 @@ from any thread.
 
 It cannot break off a single call into C that does not return, nor an endless loop within a `try` that catches everything within
 an endless loop.  Its verdict depends on the machine's speed, says so, and is the only thing about a run that does; the limit is
-generous (10 s by default, `KILLPOINT_WATCHDOG` in seconds, 0 to switch it off, which a debugger may want).
+generous (10 s by default, `KILLPOINT_WATCHDOG` in seconds, 0 to switch it off).  Time in a debugger does not count.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from .frames import is_program
+from .interpose import running
 
 if TYPE_CHECKING:
     from .machine import Machine
@@ -100,16 +101,18 @@ class _Watch:
         self.stuck = 0.0
         self.alarm: Alarm | None = None
 
-    def look(self, seconds: float, limit: float) -> None:
-        """So many seconds have passed."""
+    def look(self, seconds: float, limit: float) -> bool:
+        """Count `seconds` of real time.  Return True if the slice must be broken off now."""
         machine, slices = self.world.running, self.world.slices
         if machine is None or slices != self.slices:
             self.slices, self.stuck = slices, 0.0
-            return
+            return False
+        if running.stopped_by_debugger(self.world):
+            return False
         self.stuck += seconds
         if self.stuck >= limit:
             self.alarm = self.alarm or Alarm(machine, _place(self.thread))
-            _raise_in(self.thread, NeverYieldsError)
+        return self.stuck >= limit
 
 
 class Watchdog:
@@ -191,7 +194,9 @@ class Watchdog:
     def _look(self, seconds: float) -> None:
         with self._lock:
             for watch in self._watches.values():
-                watch.look(seconds, self.limit)
+                if watch.look(seconds, self.limit):
+                    self.alarmed = True  # first, or the host could die of the exception before the alarm explains it
+                    _raise_in(watch.thread, NeverYieldsError)
             self.alarmed = any(watch.alarm for watch in self._watches.values())
 
 

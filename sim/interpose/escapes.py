@@ -15,6 +15,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
+from .. import debugging
 from ..frames import is_program
 from . import running
 from .files import FIRST_DESCRIPTOR, is_code
@@ -45,6 +46,8 @@ _NETWORK = (
 _OTHER = ("_thread.start_new_thread", "_thread.start_joinable_thread", "fcntl.fcntl", "fcntl.flock", "fcntl.lockf", "signal.pthread_kill")
 _MAPPING = "mmap.__new__"
 _EVENTS = frozenset((*_FILES, *_PROCESS, *_NETWORK, *_OTHER, _MAPPING))
+_WATCHED = _EVENTS | debugging.EVENTS
+"""One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
 _INSTEAD = {"sqlite3.connect": "; `killpoint.sqlite.connect` opens a database on its simulated disk, and gives a connection of apsw"}
 """What to use instead, by event."""
@@ -65,8 +68,12 @@ def watch() -> None:
 
 
 def _audit(event: str, arguments: tuple[Any, ...]) -> None:
-    if event in _EVENTS:
-        machine = running.machine()
+    if event in _WATCHED:
+        if event in debugging.EVENTS:
+            if running.driven():
+                debugging.audit(event, arguments)
+            return
+        machine = running.machine(own_callbacks=1)
         if machine is not None and not _harmless(event, arguments):
             if not machine.alive:
                 raise OSError(errno.EIO, "the program that does this is dead")  # its clean-up code, which no kill would have run

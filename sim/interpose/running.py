@@ -1,24 +1,31 @@
-"""Whose code is running: the world that is driven, the thread that drives it, and the machine whose slice it is."""
+"""Whose code is running: the world that is driven, the thread that drives it, and the machine whose slice it is.
+
+A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `tracing.py`).
+"""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import get_ident, main_thread
 from typing import TYPE_CHECKING
 
+from .tracing import Probe
+
 if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["begin", "driven", "end", "in_main_thread", "in_thread", "machine", "nested", "outside"]
+__all__ = ["begin", "current", "driven", "end", "in_debugger", "in_main_thread", "in_thread", "machine", "nested", "outside"]
+__all__ += ["stopped_by_debugger"]
 
-_driven: list[tuple[World | None, int]] = []
+_driven: list[tuple[World | None, int, Probe]] = []
 
 
 def begin(world: World) -> None:
     """This thread drives a world from now on; worlds nest."""
-    _driven.append((world, get_ident()))
+    _driven.append((world, get_ident(), Probe()))
 
 
 def end() -> None:
@@ -41,21 +48,53 @@ def nested() -> bool:
     return len(_driven) > 1
 
 
-def machine() -> Machine | None:
-    """The machine whose program calls, or None if it is no program of a host."""
+def machine(own_callbacks: int = 0) -> Machine | None:
+    """Return the machine whose program is calling, or None if the caller is not a host's program.
+
+    An audit hook must pass `own_callbacks=1`, because CPython counts it like a debugger's callback.
+    """
     if not _driven:
         return None
+    world, thread, probe = _driven[-1]
+    if thread != get_ident():
+        found = current()
+        if found is None:
+            return None
+        world, probe = found
+    if world is None:
+        return None
+    if probe.depth.value != probe.idle:
+        if probe.is_active(sys._getframe(), own_callbacks=own_callbacks):
+            return None
+        probe.reset()
+    return world.running
+
+
+def current() -> tuple[World, Probe] | None:
+    """Return the world that this thread works for, and the thread's probe.  Return None if there is no such world."""
     here = get_ident()
-    world, thread = _driven[-1]
-    if thread != here:
-        world = next((world for world, thread in reversed(_driven) if thread == here), None)
-    return None if world is None else world.running
+    for world, thread, probe in reversed(_driven):
+        if thread == here:
+            return None if world is None else (world, probe)
+    return None
+
+
+def in_debugger() -> bool:
+    """Return True if the caller is a debugger that has stopped a world in this thread."""
+    found = current()
+    return found is not None and found[1].is_active(sys._getframe())
+
+
+def stopped_by_debugger(world: World | None = None) -> bool:
+    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may ask."""
+    suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
+    return any(probe.is_active(sys._current_frames().get(thread)) for thread, probe in suspects)
 
 
 @contextmanager
-def in_thread(thread: int) -> Iterator[None]:
-    """The code that runs is that of another thread, which this one waits for."""
-    _driven.append((_driven[-1][0], thread))
+def in_thread(thread: int, probe: Probe) -> Iterator[None]:
+    """The code that runs is that of another thread, which this one waits for.  `probe` was created in that thread."""
+    _driven.append((_driven[-1][0], thread, probe))
     try:
         yield
     finally:
@@ -65,7 +104,7 @@ def in_thread(thread: int) -> Iterator[None]:
 @contextmanager
 def outside() -> Iterator[None]:
     """What is called here is no program of a host, whatever was running."""
-    _driven.append((None, get_ident()))
+    _driven.append((None, get_ident(), Probe()))
     try:
         yield
     finally:

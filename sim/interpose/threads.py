@@ -15,8 +15,10 @@ import contextlib
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Awaitable, Callable
 from functools import partial
+from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 import outcome
@@ -24,11 +26,12 @@ import trio
 
 from ..watchdog import NeverYieldsError, break_off_in, watchdog
 from . import running
+from .tracing import Probe
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["HostThread", "block", "current", "start"]
+__all__ = ["HostThread", "block", "current", "frames_awaited_by", "start"]
 
 Wait = Callable[[], Awaitable[object]]
 
@@ -63,9 +66,12 @@ class HostThread:
             self._back.acquire()
             self._thread = threading.Thread(target=self._serve, name="killpoint host thread", daemon=True)
             self._thread.start()
+            self._back.acquire()  # until the thread has made its probe
 
     def _serve(self) -> None:
         _here.thread = self
+        self._probe = Probe()
+        self._back.release()
         with contextlib.suppress(NeverYieldsError):  # of a call that has just ended; nobody uses this thread again
             while True:
                 self._go.acquire()
@@ -89,7 +95,7 @@ class HostThread:
         """Let the call go on.  Returns what it waits for, or None if it has ended: then `result` takes what came of it."""
         ident = self._thread.ident or 0
         self._wait = None
-        with running.in_thread(ident), watchdog.following(ident):
+        with running.in_thread(ident, self._probe), watchdog.following(ident):
             self._go.release()
             try:
                 alarms = 0
@@ -111,6 +117,11 @@ class HostThread:
         if not self._lost and not (isinstance(result, outcome.Error) and isinstance(result.error, NeverYieldsError)):
             _idle.append(self)
         return result
+
+    def frames(self) -> list[FrameType]:
+        """Return the frames of the thread, the outermost first."""
+        top = sys._current_frames().get(self._thread.ident or 0)
+        return [frame for frame, _line in traceback.walk_stack(top)][::-1] if top is not None else []
 
     def end(self) -> None:
         """The world of a call that waits is over."""
@@ -159,6 +170,11 @@ def start(
         waiting = machine.world.estate.threads
         waiting[thread] = None
         trio.lowlevel.spawn_system_task(_follow, thread, wait, deliver, waiting, name=name)
+
+
+def frames_awaited_by(frame: FrameType) -> list[FrameType]:
+    """Return the frames of the thread that `frame` waits for, the outermost first.  Most frames wait for none."""
+    return frame.f_locals["thread"].frames() if frame.f_code is _follow.__code__ else []
 
 
 async def _follow(

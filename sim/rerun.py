@@ -1,0 +1,63 @@
+"""Run a schedule again and look inside the hosts at chosen points, without changing the run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from .debugging import call_as_debugger
+from .record import Record
+from .scenario import Scenario
+from .schedule import Schedule
+from .session import Session
+from .trace import TraceEvent
+from .world import World
+
+__all__ = ["Observer", "rerun"]
+
+
+class Observer:
+    """The callbacks of `rerun`.  They run like a debugger: outside every host, and with the watchdog waiting."""
+
+    def begin(self, world: World) -> None:
+        """Prepare for the run.  No virtual time has passed yet."""
+
+    def event(self, world: World, event: TraceEvent) -> None:
+        """Look at an event at the moment it happens.  If a host's code caused it, that code is still on the stack."""
+
+    def end(self, world: World) -> None:
+        """Look at the world after the last event, before its hosts are freed."""
+
+
+class _ObservedTrace(list[TraceEvent]):
+    def __init__(self, events: Iterable[TraceEvent], world: World, observer: Observer) -> None:
+        super().__init__(events)
+        self._world = world
+        self._observer = observer
+
+    def append(self, event: TraceEvent) -> None:
+        super().append(event)
+        _notify(self._world, self._observer.event, event)
+
+
+def _notify(world: World, callback: Callable[..., None], *arguments: object) -> None:
+    try:
+        call_as_debugger(callback, world, *arguments)
+    except BaseException as error:  # noqa: BLE001  # raised here, it would be a crash of the running host
+        world.drive.abort(error)
+
+
+def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:
+    """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised."""
+    session = Session.under(schedule, scenario, trace=True)
+    world = session.world
+    try:
+        world.trace = _ObservedTrace(world.trace or (), world, observer)
+        with world.drive:
+            _notify(world, observer.begin)
+            for action in schedule.actions:
+                session.apply(action)
+            session.calm()
+            _notify(world, observer.end)
+        return session.finish()
+    finally:
+        session.close()
