@@ -12,6 +12,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
+from ..sim.interpose import running
+from ..sim.interpose.tracing import callback_depth
+
 __all__ = ["TICK", "ticking"]
 
 TICK = 0.1
@@ -29,7 +32,11 @@ def ticking(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
         yield
         return
 
+    depth = callback_depth()
+
     def look(_number: int, frame: FrameType | None) -> None:
+        if callback_depth() > depth or running.stopped_by_debugger():
+            return  # a debugger is at its prompt, where progress lines and time limits would disturb
         for one in looks:
             one(frame)
 

@@ -11,6 +11,7 @@ import msgspec
 
 from ..sim.asked import Sendings
 from ..sim.authors import AuthorError
+from ..sim.debugging import ignoring_breakpoints
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Call
@@ -28,7 +29,7 @@ def retold(record: Record, scenario: type[Scenario]) -> Record:
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
     if len(kind.hosts) + len(kind.spares) < 2 or not any(isinstance(action, Call) for action in schedule.actions):
         return record
-    with suppress(AuthorError):
+    with suppress(AuthorError), ignoring_breakpoints():
         again = run(schedule, scenario, trace_to=Sendings())
         if again.digest == record.digest:
             return msgspec.structs.replace(record, asked=again.asked)

@@ -227,6 +227,7 @@ ALLOWED = {
             ("randomness", ("random", "uuid")),
             ("refusals", ("threading",)),
             ("running", ("threading",)),
+            ("tracing", ("threading",)),
             ("threads", ("threading",)),
             ("mutexes", ("threading",)),
             ("switch", ("random", "uuid")),
