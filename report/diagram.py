@@ -74,6 +74,8 @@ class Table(msgspec.Struct):
     """From, to, lanes inside, lanes outside, way, words: see `hosts.Cut`."""
     strikes: list[tuple[int, str, str, bool, list[int]]]
     """Position, what it was, what became of it, whether it struck, which lanes."""
+    irregular: list[tuple[int, str]]
+    """Position and description of each delivery that was late, a duplicate, or across a pause."""
     evidence: list[tuple[int, int]]
     """Position and operation of what the verdict speaks of, in the order of time."""
     violation: int
@@ -154,6 +156,7 @@ def table(record: Record, events: Sequence[TraceEvent], layout: Layout, flights:
             for cut in cuts(events)
         ],
         strikes=_strikes(record, events, lanes),
+        irregular=[(arrow.end, arrow.irregular) for arrow in flights if arrow.irregular and arrow.end is not None],
         evidence=[(item.place, numbers[item.operation.id] if item.operation is not None else -1) for item in items],
         violation=decisive.place if decisive is not None else -1,
     )
@@ -164,7 +167,8 @@ class _Rows:
 
     def __init__(self, lanes: Mapping[str, int], types: Sequence[str], flights: Sequence[Arrow]) -> None:
         numbers = {name: number for number, name in enumerate(types)}
-        self.sends = {arrow.start: 2 * numbers[arrow.type] + arrow.routine for arrow in flights}
+        irregular = {arrow.start for arrow in flights if arrow.irregular}
+        self.sends = {arrow.start: 2 * numbers[arrow.type] + (arrow.routine and arrow.start not in irregular) for arrow in flights}
         self.lanes = lanes
         self.kinds: dict[str, int] = {}
         self.keys: dict[str, int] = {}

@@ -5,29 +5,41 @@ one number, which may be a counter of rounds, though not a term, and if its send
 heartbeats, their replies, and idle polling.  No knowledge of any protocol is needed, and the picture can dim most of the ink and
 fold what is nothing else, without hiding what changes.
 
+A delivery is **irregular** if it is a second copy, if its receiver was paused between the send and the delivery, or if it is late.  A
+message is late if a message that was sent after it on the same link arrived first, or if its flight took far longer than is usual in
+the run.  What such a message says may be routine, but when it arrives is not, and many bugs depend on exactly that.
+
 A body that says nothing of its type (a number, a tuple of values) is called a reply to the last message the other way that did.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from statistics import median
 
 import msgspec
 
 from ..properties.history import Value
+from ..sim.network import LATENCY
 from ..sim.trace import TraceEvent
 from .hosts import TERMS
-from .wording import NAMELESS, message_name, value_text
+from .wording import NAMELESS, duration, message_name, value_text
 
 __all__ = ["Arrow", "arrows", "message_types"]
+
+_DEVIATIONS = 10
+"""A flight is late if it exceeds the median of the run by this many median absolute deviations."""
+_SLOW = 20 * LATENCY
+"""A median above this many seconds is the effect of a fault, and does not make slow flights usual."""
 
 
 class Arrow(msgspec.Struct, frozen=True):
     """One flight of one message.
 
     `start` and `end` are positions in the sequence of events; `end` is None while it is in the air.  `why` says why it was
-    dropped, else it is empty.  `copy` is True for the second and later deliveries of one send.
+    dropped, else it is empty.  `copy` is True for the second and later deliveries of one send.  `irregular` says how the delivery
+    was irregular, for example `late: 0.4 s after it was sent`, or is empty.  `routine` depends only on what the message says.
     """
 
     start: int
@@ -38,6 +50,7 @@ class Arrow(msgspec.Struct, frozen=True):
     routine: bool
     copy: bool
     why: str
+    irregular: str = ""
 
 
 def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
@@ -51,6 +64,7 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
     clients = {event.host for event in events if event.kind == "invoke"}
     asked: dict[tuple[str, str], str] = {}
     heard: dict[str | None, int] = {}
+    irregular = _irregular_deliveries(events, position)
     found: list[Arrow] = []
     for place, event in enumerate(events):
         if event.kind == "deliver" and event.detail.get("sender") in clients:
@@ -71,8 +85,59 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
         for copy, end in enumerate(ends.get(place, [None])):
             why = value_text(events[end].detail.get("why", "")) if end is not None and events[end].kind == "drop" else ""
             dropped = why or ("dropped" if end is not None and events[end].kind == "drop" else "")
-            found.append(Arrow(place, end, event.host, to, name, routine, copy > 0, dropped))
+            found.append(Arrow(place, end, event.host, to, name, routine, copy > 0, dropped, irregular.get(end, "")))
     return found
+
+
+def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, int]) -> dict[int | None, str]:
+    """Return a description of each irregular delivery, by its position."""
+    sends = {
+        place: position[event.cause]
+        for place, event in enumerate(events)
+        if event.kind == "deliver" and event.cause is not None and event.cause in position
+    }
+    flights = {place: events[place].time - events[start].time for place, start in sends.items()}
+    # Noise stops with the calm phase, so the flights after it would make ordinary jitter look late.
+    calm = next((place for place, event in enumerate(events) if event.kind == "calm"), len(events))
+    remote = [place for place, start in sends.items() if events[place].host != events[start].host]
+    late_after = _late_after([flights[place] for place in [place for place in remote if place < calm] or remote])
+    paused: set[str | None] = set()
+    resumed: dict[str | None, int] = {}
+    newest: dict[tuple[str | None, str | None], float] = {}
+    delivered: set[int] = set()
+    found: dict[int | None, str] = {}
+    for place, event in enumerate(events):
+        if event.kind == "pause":
+            paused.add(event.host)
+        elif event.kind in ("resume", "kill", "power-loss") and event.host in paused:
+            paused.remove(event.host)
+            resumed[event.host] = place if event.kind == "resume" else -1
+        elif place in sends:
+            start = sends[place]
+            send = events[start]
+            link = send.host, event.host
+            if start in delivered:
+                how = "duplicate"
+            elif event.host in paused or resumed.get(event.host, -1) > start:
+                how = "across a pause"
+            elif flights[place] > late_after:
+                how = "late"
+            else:
+                how = "overtaken" if newest.get(link, send.time) > send.time else ""
+            delivered.add(start)
+            newest[link] = max(send.time, newest.get(link, send.time))
+            if how:
+                found[place] = f"{how}: {duration(flights[place])} after it was sent"
+    return found
+
+
+def _late_after(flights: Sequence[float]) -> float:
+    """Return the seconds of flight after which a message of this run is late."""
+    if not flights:
+        return _SLOW
+    usual = median(flights)
+    jitter = _DEVIATIONS * median(abs(flight - usual) for flight in flights)
+    return min(usual, _SLOW) + jitter + 1e-6
 
 
 def _repeats(before: Value, body: Value) -> bool:

@@ -1,27 +1,31 @@
-"""The past of a violation in a few lines: what matters of it first, whatever stands far back.
+"""Summarise the causal past of a violation in a few lines.
 
-A causal past (`properties/graph.py`) is exact and long: an election, a recovery from disk and half a second of heartbeats are
-hundreds of events, of which the last forty are seldom those that a person needs.  So lines are told by weight:
+A causal past (`properties/graph.py`) is exact and long: an election, a recovery from disk and half a second of heartbeats are hundreds
+of events.  Lines are therefore chosen by their weight and by their distance from the violation.  The weights, heaviest first:
 
-1. the events that the verdict speaks of;
-2. all faults that struck before the last of them, and what they did: kills, restarts, cuts;
+1. the events that the verdict names;
+2. faults that struck before the last of them, and their effects: kills, restarts, cuts;
 3. operations of clients;
 4. messages to and from clients, and messages that were lost;
 5. other messages that say something new, and changes of role or phase;
 6. the rest: heartbeats and their replies, disk operations, kill points.
 
-Of equal weight the latest come first.  They are written down in the order of time.  A message is one line, its delivery.  What is
-said again and again on a link between two lines of the first three sorts is one line with a count: a client that is sent to and
-fro, heartbeats, what is lost while a link is cut.
+The distance is the number of events of the past between a line and the violation, or the nearest later event that the verdict names.
+A line competes with the next lighter lines at a fraction of its distance (`_REACH`).  So a heartbeat just before the violation displaces
+the election at the start of the run, but not the fault there.
 
-Faults are told although most of them are no cause in Lamport's sense: they act by what then does not happen.
+Irregular deliveries (`messages.py`) never share a line, and come before all but the first weight.  Any other message is one line, its
+delivery.  Repetitions on a link between two lines of the first three weights share one line with a count.
 
-Cost: one pass over the trace.
+Faults are listed although most of them are not causes in Lamport's sense: they act through what then does not happen.
+
+Cost: one pass over the trace, and sorting the lines.
 """
 
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -36,6 +40,10 @@ _FAULTS = frozenset({"strike", "kill", "power-loss", "restart", "pause", "resume
 NUMBER = re.compile(r"\d+(?:\.\d+)?(?:e-?\d+)?")
 _TURNS = frozenset({"role", "phase"})
 _OWN, _FAULT, _OPERATION, _TELLING, _NEW, _REST = range(6)
+_REACH = {_FAULT: 1024, _OPERATION: 64, _TELLING: 16, _NEW: 4, _REST: 1}
+"""By weight, the number of events of distance that count as one."""
+_HORIZON = 2
+"""With a limit, lines of the last two weights end at this many times the limit in weighted distance, even if there is room left."""
 
 
 def fault_events(record: Record, past: Collection[int]) -> list[int]:
@@ -58,6 +66,9 @@ class _Line:
     count: int = 1
     until: float = 0.0
     alike: bool = True
+    irregular: bool = False
+    last: int = 0
+    """The index of the last event that a shared line stands for."""
 
     def __str__(self) -> str:
         like = "" if self.alike else ", and the like"
@@ -65,9 +76,17 @@ class _Line:
         return f"{self.event.time:12.6f} s  {self.event.host or '-':6} {self.text}{more}".rstrip()
 
 
-def past_lines(record: Record, past: Collection[int], own: Collection[int] = (), limit: int | None = 40) -> list[str]:
-    """The past that the indices `past` are, in at most `limit` lines (None: as many as it takes), after one that counts what they
-    leave out.  `own` are indices of the events that the verdict speaks of.
+def past_lines(
+    record: Record, past: Collection[int], own: Collection[int] = (), limit: int | None = 40, *, all_irregular: bool = False
+) -> list[str]:
+    """Return the lines for the events whose indices are in `past`, after one line that counts the events left out.
+
+    Args:
+        record: the run, with its trace.
+        past: indices of the events of the past.
+        own: indices of the events that the verdict names.
+        limit: the maximum number of lines, or None for no limit.
+        all_irregular: list every irregular delivery, and do not count these lines against the limit.
 
     Raises:
         ValueError: `limit` is less than 1.
@@ -76,10 +95,32 @@ def past_lines(record: Record, past: Collection[int], own: Collection[int] = (),
         raise ValueError(f"a past cannot be told in {limit} lines: give a limit of at least 1, or None for no limit")
     assert record.trace is not None
     lines = _Teller(record.trace, past, own).lines
-    chosen = sorted(lines, key=lambda line: (line.weight, -line.event.index))[:limit]
+    chosen = lines if limit is None else _choose(lines, sorted(past), sorted(own), limit, all_irregular)
     left = sum(line.events for line in lines) - sum(line.events for line in chosen)
+    hidden = sum(line.irregular for line in lines) - sum(line.irregular for line in chosen)
+    warning = f", among them {hidden} late, duplicated or delivered across a pause: raise the limit" if hidden else ""
     told = [str(line) for line in sorted(chosen, key=lambda line: line.event.index)]
-    return [*([f"({left} events of less weight left out)"] if left else []), *told]
+    return [*([f"({left} events of less weight left out{warning})"] if left else []), *told]
+
+
+def _choose(lines: Sequence[_Line], past: Sequence[int], own: Sequence[int], limit: int, all_irregular: bool) -> list[_Line]:
+    """Return the lines that deserve the room.  `past` and `own` are sorted."""
+
+    def distance(line: _Line) -> float:
+        if line.weight == _OWN:
+            return 0.0
+        index = max(line.last, line.event.index)
+        place, following = bisect_left(past, index), bisect_left(own, index)
+        to_end = len(past) - place
+        # What led to an earlier event of the verdict matters too, but less than what led to the violation itself.
+        to_own = 4 * (bisect_left(past, own[following]) - place + 1) if following < len(own) else to_end
+        return min(to_end, to_own) / _REACH[line.weight]
+
+    ranked = sorted(lines, key=lambda line: (line.weight != _OWN, not line.irregular, distance(line), -line.event.index))
+    near = [line for line in ranked if line.weight <= _TELLING or distance(line) <= _HORIZON * limit]
+    if not all_irregular:
+        return near[:limit]
+    return [line for line in near if line.irregular] + [line for line in near if not line.irregular][:limit]
 
 
 class _Teller:
@@ -105,7 +146,13 @@ class _Teller:
 
     def _tell(self, event: TraceEvent) -> None:
         arrow = self._flights.get(event.index) or self._sends.get(event.index)
-        if event.index in self._own:
+        irregular = arrow.irregular if arrow is not None and event.kind == "deliver" else ""
+        if irregular:
+            weight = _OWN if event.index in self._own else _TELLING
+            line = _Line(event, weight, f"{_words(event)}   ({irregular})", irregular=True)
+            # A shared line stands at its first message, so later repetitions would seem to come before this one.
+            self._open = {key: shared for key, shared in self._open.items() if key[:2] != (event.detail.get("sender"), event.host)}
+        elif event.index in self._own:
             line = _Line(event, _OWN, _words(event))
         elif arrow is not None:
             self._message(event, arrow)
@@ -129,6 +176,7 @@ class _Teller:
             self._open[key] = line = _Line(event, self._news(event, arrow), words, events=0, count=0)
             self.lines.append(line)
         line.events, line.count, line.until = line.events + 1, line.count + 1, event.time
+        line.last = event.index
         line.alike = line.alike and line.text == words
 
     def _news(self, event: TraceEvent, arrow: Arrow) -> int:

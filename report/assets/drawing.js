@@ -2,6 +2,7 @@
 // `lay` decides where everything is, `paint` draws what is always there, `show` the messages in sight.
 const makeDrawing = (run, svg) => {
   const PAGE = 900, MOST = 72, QUIET = 42;        // pixels: a page of messages, a mere pause, a fold
+  const NEAR = 16;                                // messages
   const layer = (name) => svg.querySelector("g." + name);
   const grid = layer("grid"), shapes = layer("shapes"), chunks = layer("chunks"), words = layer("words");
   const order = Array.from({ length: run.count }, (_, i) => i).sort((a, b) => run.y[a] - run.y[b] || a - b);
@@ -28,8 +29,15 @@ const makeDrawing = (run, svg) => {
     return !view.hiddenKinds.has(run.kind[i]);
   };
   const DULL = new Set(["disk", "killpoint", "start"]), INVISIBLE = new Set(["start", "observe"]);
+  const nearViolation = new Set();                // the last deliveries of its causal past, and their sends, are never folded
+  if (run.violation >= 0) {
+    const past = run.pastOf(run.violation);
+    for (let i = run.violation; i >= 0 && nearViolation.size < 2 * NEAR; i--) {
+      if (past[i] === 1 && run.flightOf.has(i)) nearViolation.add(i).add(run.cause[i]);
+    }
+  }
   const notable = (i) => {
-    if (run.evidenceOf.has(i) || i === run.violation) return true;
+    if (run.evidenceOf.has(i) || i === run.violation || (nearViolation.has(i) && shown(i))) return true;
     if (!shown(i) || (run.type[i] >= 0 && run.routine[i]) || DULL.has(run.kind[i])) return false;
     return run.kind[i] !== "observe" || turning.has(i);
   };
@@ -135,6 +143,7 @@ const makeDrawing = (run, svg) => {
   const style = (flight) => {
     const { from, end, copy } = flight, known = inPast(end < 0 ? from : end) && (end >= 0 || !view.past);
     const flags = [[run.routine[from], "r"], [copy, "d"], [dropped(flight), "x"], [end < 0, "o"], [known, "p"]];
+    flags.push([run.irregularOf.has(end), "i"]);
     return ["m", `t${run.type[from] % 8}`, ...flags.filter(([is]) => is).map(([, flag]) => flag)].join(" ");
   };
   const nameLost = (parent, flight) => {          // what was lost, and why, next to the cross
@@ -143,6 +152,12 @@ const makeDrawing = (run, svg) => {
     const at = (beyond, down) => [x2 + (left === beyond ? -7 : 7), y2 + down, left === beyond ? "end" : "start"];
     const spots = [at(true, 3), at(true, 12), at(false, 12), at(true, -7), at(true, 21)];
     room.label(parent, told, spots, { style: "lost", size: 9.5, most: 200, own: end });
+  };
+  const nameIrregular = (parent, flight) => {     // what came when it should not have, next to the head of the arrow
+    const { from, end } = flight, [x1, , x2, y2] = ends(flight), [how] = run.irregularOf.get(end).split(" after ");
+    const spots = [3, 13, -7, 23].flatMap((down) => (x2 < x1 ? [-1, 1] : [1, -1]).map((way) => (
+      [x2 + 12 * way, y2 + down, way < 0 ? "end" : "start"])));
+    room.label(parent, `${run.typeName(from)} ${how}`, spots, { style: "irregular", size: 9.5, most: 240, own: end });
   };
   const nameArrived = (parent, { from, end }, [x1, y1, x2, y2]) => { // what was said, as much as fits on the arrow
     const type = run.typeName(from), span = Math.abs(x2 - x1), slope = Math.abs(y2 - y1) / span;
@@ -189,6 +204,7 @@ const makeDrawing = (run, svg) => {
     if (view.scale < 0.3) return;
     const worth = ({ from, end, to }) => !run.routine[from] && end >= 0 && inPast(end) && run.lane[from] !== to;
     const told = page.flights.filter(worth);
+    for (const flight of told) if (run.irregularOf.has(flight.end)) nameIrregular(group, flight);
     for (const flight of told) if (dropped(flight)) nameLost(group, flight);       // what was lost matters more
     for (const flight of told) if (!dropped(flight)) nameArrived(group, flight, ends(flight));
   };

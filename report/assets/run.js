@@ -95,10 +95,11 @@ const readRun = (table) => {
   };
   let news = null;
   const brief = (i) => (news ??= briefs()).get(i);
+  const irregularOf = new Map(table.irregular);   // how a delivery was late, a duplicate, or across a pause
   const summary = (i) => {
     if (kind[i] === "send") return `${body(i)} to ${field(i, "to")}`;
     if (kind[i] === "drop" && isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}, dropped: ${field(i, "why") || "lost"}`;
-    if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}`;
+    if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)}` : ""}`;
     return fields(i).map(([key, value]) => (kind[i] === "observe" ? `${key}=${value}` : value)).join("  ");
   };
   const state = (i) => {                          // what its host had observed of itself by then
@@ -168,6 +169,6 @@ const readRun = (table) => {
   const pastOf = (i) => past(i === table.violation ? [i, ...evidenceOf.keys()] : [i]);
   return {
     ...table, table, lanes, time, y, kind, lane, cause, before, index, type, routine, place, flights, flightOf, operationOf, strikeOf,
-    evidenceOf, isFlight, fields, field, host, stamp, millis, typeName, body, brief, summary, state, title, pastOf,
+    evidenceOf, irregularOf, isFlight, fields, field, host, stamp, millis, typeName, body, brief, summary, state, title, pastOf,
   };
 };
