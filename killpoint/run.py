@@ -8,101 +8,42 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from functools import cached_property
 from html import escape
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-import msgspec
+from typing import TYPE_CHECKING, Literal
 
 from .explore.catalog import UnknownScenarioError, find_scenario
+from .explore.stale import stale_warning
+from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .pictures import Picture, draw
 from .properties.graph import causal_past, causal_words, history_graph
-from .properties.history import History, Outcome, Value, render
+from .properties.history import History, Outcome, Value
 from .properties.linearizability import Linearizable
 from .properties.output import write_whole
 from .properties.verdict import Evidence, Verdict
 from .report.past import fault_events, past_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
 from .report.text import operations_table, run_lines, timeline_lines, verdict_lines
-from .report.wording import instant
 from .sim import codec
 from .sim.codec import Failure, Filed
-from .sim.disk import DiskImage
+from .sim.debugging import ignoring_breakpoints
 from .sim.record import Record
 from .sim.scenario import Scenario
 from .sim.schedule import Schedule
 from .sim.session import Session, run
 from .sim.trace import TraceEvent
-from .sim.world import World
 from .tables import Table
 
 if TYPE_CHECKING:
+    from .diff import Difference
     from .properties.graph import HistoryGraph, Node
 
 __all__ = ["Explanation", "FileState", "HostState", "Moment", "Run", "Timeline", "UnknownHostError", "end_of", "load", "parse_time"]
 
 HALF_A_MICROSECOND = 4.9e-7
-
-
-class UnknownHostError(KeyError):
-    """A moment was asked for a host that the run does not have: says which ones it has."""
-
-    def __str__(self) -> str:
-        return str(self.args[0])
-
-
-class FileState(msgspec.Struct, frozen=True):
-    """One file at a moment: what programs read there, and what a power loss would leave of it if it kept nothing unsynced.
-
-    `content` is None where the name is gone (removed or renamed, not yet durably), `durable` where it would be gone.
-    """
-
-    content: bytes | None
-    durable: bytes | None
-
-
-class HostState(msgspec.Struct, frozen=True):
-    """One host at a moment: whether it lives, what it had observed, the files of its disk by path."""
-
-    name: str
-    alive: bool
-    paused: bool
-    incarnation: int
-    observed: Mapping[str, Value]
-    files: Mapping[str, FileState]
-
-
-class _Hosts(dict[str, HostState]):
-    """Hosts by name.
-
-    Raises:
-        UnknownHostError: there is none of that name.
-    """
-
-    def __missing__(self, name: object) -> HostState:
-        raise UnknownHostError(f"there is no host {name!r}; there are {', '.join(self)}")
-
-
-class Moment(msgspec.Struct, frozen=True):
-    """The whole cluster at a moment (virtual seconds), and the links (from, to) that were cut.
-
-    `hosts` are all of the run, clients too; asking for another raises `UnknownHostError`, which says which ones there are.
-    """
-
-    time: float
-    hosts: Mapping[str, HostState]
-    cuts: tuple[tuple[str, str], ...]
-
-    def __str__(self) -> str:
-        lines = [f"at {instant(self.time)}"]
-        width = max(map(len, self.hosts), default=0)
-        for host in self.hosts.values():
-            status = "paused" if host.paused else "up" if host.alive else "down"
-            said = "  ".join(f"{key}={render(value)}" for key, value in host.observed.items())
-            lines.append(f"{host.name:<{width}}  {status:<6} incarnation {host.incarnation}  {said}".rstrip())
-        lines += [f"cut: {', '.join(f'{sender} -> {to}' for sender, to in self.cuts)}"] if self.cuts else []
-        return "\n".join(lines)
+USUAL_LINES = 40
 
 
 class Timeline:
@@ -130,12 +71,11 @@ class Timeline:
 class Explanation:
     """The causal past of a violation: everything that can have had a part in it, and nothing that cannot.
 
-    `graph` is networkx's, see `properties/graph.py`; `words` are its events in order, one line each.  Printed, it is at most
-    `limit` lines: what the verdict speaks of, faults and operations first, then messages that say something new
-    (`report/past.py`).
+    `graph` is networkx's, see `properties/graph.py`; `words` are its events in order, one line each.  Printed, it shows the events that
+    the verdict names, irregular deliveries, faults, and the events nearest to the violation (`report/past.py`).
     """
 
-    def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | None) -> None:
+    def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None) -> None:
         self.verdict = verdict
         self.graph = graph
         self._record = record
@@ -148,7 +88,8 @@ class Explanation:
             if index is not None
         ]
         own = {*ends, *(verdict.evidence.events if verdict.evidence is not None else ())}
-        self._lines = past_lines(record, past | {*fault_events(record, past)}, own, limit)
+        lines = USUAL_LINES if limit == "auto" else limit
+        self._lines = past_lines(record, past | {*fault_events(record, past)}, own, lines, all_irregular=limit == "auto")
 
     @property
     def words(self) -> list[str]:
@@ -174,7 +115,8 @@ class Run:
 
     def __init__(self, record: Record, scenario: type[Scenario], filed: Filed | None = None) -> None:
         if record.trace is None:
-            record = run(record.schedule, scenario, trace=True)
+            with ignoring_breakpoints():
+                record = run(record.schedule, scenario, trace=True)
         self.record = record
         self.scenario = scenario
         self._filed = filed
@@ -249,6 +191,37 @@ class Run:
         code = self.scenario.mutant(self.schedule.mutant).code_digest()
         return (*(["the scenario's code has changed"] if self._filed.code not in ("", code) else []), *words)
 
+    @cached_property
+    def stale(self) -> str | None:
+        """A warning if the schedule passes while faults that struck when it was saved no longer do; otherwise None."""
+        return None if self._filed is None else stale_warning(self._filed, self.record, self.scenario)
+
+    # -- variants ---------------------------------------------------------------------------------
+
+    def with_mutant(self, name: str | None) -> Run:
+        """Run the same schedule with another planted bug, or with none.
+
+        Raises:
+            ScenarioError: the scenario has no such mutant.
+        """
+        return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario)
+
+    def diff(self, other: Run, *, limit: int | None = 20, everything: bool = False) -> Difference:
+        """Find where this run and `other` first differ, and what follows.  `Difference` explains the arguments."""
+        from .diff import Difference  # noqa: PLC0415  # few replays need it
+
+        return Difference(self, other, limit=limit, everything=everything)
+
+    def save(self, path: str | Path) -> None:
+        """Write the schedule to a file, atomically, with its failure if it has one.
+
+        Raises:
+            OSError: the file cannot be written.
+        """
+        from .explore.finding import encode_run  # noqa: PLC0415  # imports the shrinker
+
+        write_whole(path, [encode_run(self.record, self.scenario).encode()])
+
     # -- looked at --------------------------------------------------------------------------------
 
     def timeline(self, until: str | float | None = None) -> Timeline:
@@ -274,11 +247,14 @@ class Run:
         """The history graph of operations and events, networkx's.  Made anew each time; half a second the first time."""
         return history_graph(self.history.operations, self.trace)
 
-    def explain(self, limit: int | None = 40) -> Explanation | None:
+    def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
         """The causal past of everything that the first violation speaks of; None if no property failed.
 
-        If the evidence names neither events nor operations it is that of the last event of the run.  Printed, it has at most
-        `limit` lines, None means all of them.
+        If the evidence names neither events nor operations it is that of the last event of the run.
+
+        Args:
+            limit: the maximum number of printed events, or None for all of them.  By default 40 are printed, and in addition every
+                message of the past that was late, duplicated or delivered across a pause.
 
         Raises:
             ValueError: `limit` is less than 1.
@@ -296,8 +272,8 @@ class Run:
     def at(self, time: str | float) -> Moment:
         """The state of every host once everything up to and including a virtual time has happened.  Cost: the run, again.
 
-        Files come with their content and what of it is durable.  Times after the end give the end.  A time that was copied from a
-        listing, which rounds to microseconds, includes what stands there.
+        Files come with their content and what of it is durable, and tasks with their stacks and local variables.  Times after the end
+        give the end.  A time that was copied from a listing, which rounds to microseconds, includes what stands there.
 
         Raises:
             ValueError: that is no time.
@@ -308,21 +284,50 @@ class Run:
         seen: list[Moment] = []
         world = session.world
         try:
-            world.look_at(end_of(moment), lambda: seen.append(_moment(world, moment)))
+            world.look_at(end_of(moment), lambda: seen.append(capture(world, moment)))
             steps: list[Callable[[], None]] = [*(lambda action=action: session.apply(action) for action in schedule.actions)]
-            for step in [*steps, session.calm]:
-                step()
-                if seen:
-                    break
-            return seen[0] if seen else _moment(world, world.now)
+            with ignoring_breakpoints():
+                for step in [*steps, session.calm]:
+                    step()
+                    if seen:
+                        break
+            return seen[0] if seen else capture(world, world.now)
         finally:
             session.close()
+
+    def debug(self, at: str | float | None = None, host: str | None = None) -> Run:
+        """Replay the run under pdb.
+
+        Args:
+            at: stop at the first line of a host's program that is executed at or after this virtual time.  By default, stop at the crash
+                or the violation.
+            host: the host to stop in.
+
+        Returns:
+            The debugged run.  It has the digest of this run unless a command at the prompt changed a host.
+
+        Raises:
+            ValueError: `at` is not a time.
+            UnknownHostError: the run has no such host.
+            NoStopError: the host runs no code after `at`, or `at` is not given and the run does not fail.
+            DebuggerQuit: the user quit the debugger.  This is a `KeyboardInterrupt`.
+        """
+        from . import debugger  # noqa: PLC0415  # imports pdb
+
+        if host is not None and host not in self.record.hosts:
+            raise UnknownHostError(f"there is no host {host!r}; there are {', '.join(self.record.hosts)}")
+        if at is None:
+            with ignoring_breakpoints():
+                record = debugger.stop_at_failure(self.record, self.scenario, debugger.post_mortem, host)
+        else:
+            record = debugger.break_at(self.record, self.scenario, parse_time(at) - HALF_A_MICROSECOND, host)
+        return Run(record, self.scenario, self._filed)
 
     def __str__(self) -> str:
         lines = [f"{self.schedule.scenario}: {self.record.status.value}, {self.comparison}; digest {self.digest}"]
         if self.failure is not None:
             lines += verdict_lines(self.failure, self.history)
-        return "\n".join([*lines, *run_lines(self.record)])
+        return "\n".join([*lines, *run_lines(self.record), *filter(None, [self.stale])])
 
     def __repr__(self) -> str:
         return f"<Run of {self.schedule.scenario}, {self.record.status.value}, {self.comparison}>"
@@ -334,24 +339,6 @@ class Run:
 def _answers(row: Mapping[str, Value]) -> frozenset[str]:
     """Where None is an answer: what a read found, say."""
     return frozenset({"result"}) if row["outcome"] == Outcome.OK else frozenset()
-
-
-def _moment(world: World, time: float) -> Moment:
-    """What the world is now, as plain values."""
-    hosts = _Hosts(
-        (
-            machine.name,
-            HostState(machine.name, machine.alive, machine.paused, machine.incarnation, dict(machine.observed), _files(machine.disk)),
-        )
-        for machine in world.machines.values()
-    )
-    return Moment(time, hosts, world.network.cuts)
-
-
-def _files(disk: DiskImage) -> dict[str, FileState]:
-    """Every file that there is, or would be after a power loss, sorted."""
-    files, durable = disk.files(), disk.durable()
-    return {path: FileState(disk.read(path) if path in files else None, durable.get(path)) for path in sorted({*files, *durable})}
 
 
 def end_of(time: float) -> float:
@@ -370,11 +357,15 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:
         UnknownScenarioError: there is no such scenario.
         ScenarioError: the scenario has no such mutant.
     """
-    path = Path(path)
+    filed, scenario = read(Path(path), scenario)
+    return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
+
+
+def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, type[Scenario]]:
+    """Read a schedule file and find its scenario, without running it.  `load` describes the search and the errors."""
     if scenario is None:
         scenario = scenario_of(reference_from(codec.header(path).scenario, path), path)
-    filed = codec.read(path, scenario)
-    return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
+    return codec.read(path, scenario), scenario
 
 
 def reference_from(reference: str, path: Path) -> str:

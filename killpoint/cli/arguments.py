@@ -13,6 +13,7 @@ __all__ = ["BAD_INPUT", "FAILED", "INTERRUPTED", "UNKNOWN", "UNREAD", "VALID", "
 VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, UNREAD = 0, 1, 2, 3, 130, 141
 
 _CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 the reader of the output has gone"
+_DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
 _GAPS = "indices may be missing: operations were left out on purpose"
 _IGNORE = "fields of JSON that mean nothing, with commas between; others that nobody knows are errors"
@@ -47,6 +48,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     _crashes(commands.add_parser("crashes", help="crash at every boundary of a run, and ask the properties", epilog=_CODES))
     _states(commands.add_parser("states", help="visit every state of a small system", epilog=_CODES))
     _replay(commands.add_parser("replay", help="run a saved schedule again and look at it", epilog=_CODES))
+    _diff(commands.add_parser("diff", help="show where two runs first differ", epilog=_DIFF_CODES))
     _shrink(commands.add_parser("shrink", help="go on shrinking a failing schedule", epilog=_CODES))
     _check(commands.add_parser("check", help="decide whether a recorded history is right", epilog=_CODES))
     _convert(commands.add_parser("convert", help="write a history in another format", epilog=_CODES))
@@ -60,7 +62,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     nemeses.add_argument("scenario", nargs="?", metavar="SCENARIO", help="include its own, and mark those that do not apply to it")
     for command in (scenarios, mutants, faults, nemeses):
         command.add_argument("--json", action="store_true", help="one JSON document on standard output")
-    for name in ("explore", "run", "drill", "crashes", "replay", "shrink", "determinism"):
+    for name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism"):
         commands.choices[name].add_argument(
             "--escapes",
             choices=("error", "warn"),
@@ -170,6 +172,27 @@ def _replay(command: argparse.ArgumentParser) -> None:
     command.add_argument("--all", action="store_true", help="every event, messages and disk operations too")
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as a page")
     command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    _variant(command, "the schedule")
+    command.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
+    stop = command.add_mutually_exclusive_group()
+    stop.add_argument("--break-at", metavar="T", help="start pdb at the first line that a host executes at or after this virtual time")
+    stop.add_argument("--pdb", action="store_true", help="start pdb at the crash or the violation")
+    command.add_argument("--host", metavar="NAME", help="the host that --break-at or --pdb stops in")
+
+
+def _diff(command: argparse.ArgumentParser) -> None:
+    command.add_argument("file", type=Path, metavar="A", help="a schedule")
+    command.add_argument("other", nargs="?", type=Path, metavar="B", help="another schedule (default: A, with --mutant or --no-mutant)")
+    _variant(command, "B")
+    command.add_argument("--all", action="store_true", help="after the first difference, list messages and disk operations too")
+    command.add_argument("--limit", type=_count, default=20, metavar="N", help="at most N lines in each list (default 20, 0 for all)")
+    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+
+
+def _variant(command: argparse.ArgumentParser, what: str) -> None:
+    variant = command.add_mutually_exclusive_group()
+    variant.add_argument("--mutant", metavar="NAME", help=f"run {what} with this planted bug (see `killpoint mutants`)")
+    variant.add_argument("--no-mutant", action="store_true", help=f"run {what} without its planted bug")
 
 
 def _shrink(command: argparse.ArgumentParser) -> None:

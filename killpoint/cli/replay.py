@@ -1,17 +1,22 @@
-"""`killpoint replay FILE`: the identical run again, told line by line, drawn as a page, or as JSON."""
+"""`killpoint replay FILE`: the identical run again, told line by line, drawn as a page, as JSON, or under a debugger."""
 
 from __future__ import annotations
 
 from argparse import Namespace
+from collections.abc import Callable
+from pathlib import Path
 
+from ..debugger import NoStopError, host_breakpoints
 from ..properties.verdict import Status
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..report.wording import instant
-from ..run import Run, end_of, load, parse_time
+from ..run import Run, end_of, parse_time, read, reference_from
+from ..sim.debugging import DebuggerQuit, ignoring_breakpoints
+from ..sim.session import run as simulate
 from .arguments import UsageError
 from .console import as_plain, code_of, print_json, refuse_unwritable, show
 
-__all__ = ["run"]
+__all__ = ["asks_for_variant", "load_variant", "run"]
 
 _OF_CLIENTS = ("invoke", "complete")
 _OF_THE_WORLD = ("strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "calm")
@@ -22,28 +27,90 @@ _TOLD = (*_OF_CLIENTS, *_OF_THE_WORLD, *_OF_HOSTS)
 
 def run(options: Namespace) -> int:
     """Replay; the exit code says what the properties say."""
-    try:
-        until = None if options.until is None else parse_time(options.until)
-    except ValueError as error:
-        raise UsageError(f"--until: {error}") from None
+    until, break_at = _time(options.until, "--until"), _time(options.break_at, "--break-at")
+    debugs = options.pdb or break_at is not None
+    if options.host is not None and not debugs:
+        raise UsageError("--host names the host that the debugger stops in: add --break-at T or --pdb")
+    if debugs and options.json:
+        raise UsageError("--json cannot be combined with --break-at or --pdb, because the debugger writes to standard output")
+    for option, path in (("--html", options.html), ("--save", options.save)):
+        if path is not None:
+            refuse_unwritable(path, options.file, option=f"{option}: ")
     options.heartbeat.begin("the run")
-    replayed = load(options.file)
+    # A prompt would break the JSON document.  With a debugger option, the second run is the one that stops.
+    with ignoring_breakpoints() if debugs or options.json else host_breakpoints():
+        replayed = load_variant(options.file, options)
+    if options.host is not None and options.host not in replayed.record.hosts:
+        raise UsageError(f"--host: there is no host {options.host!r}; there are {', '.join(replayed.record.hosts)}")
     if options.html is not None:
-        refuse_unwritable(options.html, options.file)
-        try:
-            replayed.timeline(until).save(options.html)
-        except OSError as error:
-            raise UsageError(f"--html: {options.html} cannot be written: {error.strerror}") from None
+        _write("--html", options.html, replayed.timeline(until).save)
+    if options.save is not None:
+        _write("--save", options.save, replayed.save)
     if options.json:
         print_json(_document(replayed))
     else:
-        show(_lines(replayed, until, everything=options.all))
-        if options.html is not None:
-            show(["", f"The diagram is in {options.html}"])
+        show(_lines(replayed, until, everything=options.all, variant=asks_for_variant(options)))
+        for what, path in (("diagram", options.html), ("schedule", options.save)):
+            show(["", f"The {what} is in {path}"] if path is not None else [])
+    if debugs:
+        options.heartbeat.begin("")
+        _debug(replayed, break_at, options.host)
     return code_of(replayed.record.status)
 
 
-def _lines(replayed: Run, asked: float | None, *, everything: bool) -> list[str]:
+def asks_for_variant(options: Namespace) -> bool:
+    """Return True if `--mutant` or `--no-mutant` is given."""
+    return options.mutant is not None or options.no_mutant
+
+
+def load_variant(path: Path, options: Namespace) -> Run:
+    """Replay a schedule file with the mutant that the options select, or with its own.
+
+    The notes in the file describe the run with the file's own mutant, so a variant is not compared with them.
+    """
+    filed, scenario = read(path)
+    schedule = filed.schedule
+    varied = asks_for_variant(options) and options.mutant != schedule.mutant
+    if varied:
+        schedule = schedule.replace(mutant=options.mutant)
+    if getattr(options, "save", None) is not None:  # the copy may lie where the file's own reference finds nothing
+        schedule = schedule.replace(scenario=reference_from(schedule.scenario, path))
+    return Run(simulate(schedule, scenario, trace=True), scenario, None if varied else filed)
+
+
+def _time(text: str | None, option: str) -> float | None:
+    try:
+        return None if text is None else parse_time(text)
+    except ValueError as error:
+        raise UsageError(f"{option}: {error}") from None
+
+
+def _write(option: str, path: Path, save: Callable[[Path], None]) -> None:
+    try:
+        save(path)
+    except OSError as error:
+        raise UsageError(f"{option}: {path} cannot be written: {error.strerror}") from None
+
+
+def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
+    """Run the schedule again under the debugger, and report whether that was the same run."""
+    show([""])
+    try:
+        debugged = replayed.debug(break_at, host)
+    except NoStopError as error:
+        if break_at is not None or replayed.failure is not None:
+            raise UsageError(f"{'--pdb' if break_at is None else '--break-at'}: {error}") from None
+        show([f"--pdb: {error}."])
+    except DebuggerQuit:
+        pass  # the verdict has been shown, and still decides the exit code
+    else:
+        if debugged.digest == replayed.digest:
+            show([f"The debugged run was the identical run; digest {debugged.digest}."])
+        else:
+            show([f"The debugged run was another run, probably because a command changed a host; digest {debugged.digest}."])
+
+
+def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
     """Timeline, states if a moment was asked for, verdicts, schedule, comparison; the most important last."""
     record = replayed.record
     until = None if asked is None else end_of(asked)
@@ -63,12 +130,14 @@ def _lines(replayed: Run, asked: float | None, *, everything: bool) -> list[str]
     elif unknown:
         # The first violation stops a run; what the others would have said is no news then.
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
-    return [*lines, *failing_lines(record), _comparison(replayed)]
+    return [*lines, *failing_lines(record), _comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
-def _comparison(replayed: Run) -> str:
+def _comparison(replayed: Run, *, variant: bool) -> str:
     """Same failure, different failure, passes now; and what has changed since it was saved."""
     words = replayed.comparison.capitalize()
+    if variant:
+        words += f" with the mutant {replayed.schedule.mutant}" if replayed.schedule.mutant else " without a mutant"
     if replayed.identical is not None:
         words += ", the identical run" if replayed.identical else ", but not the identical run"
     changes = f" ({'; '.join(replayed.changes)})" if replayed.changes else ""
@@ -84,6 +153,7 @@ def _document(replayed: Run) -> dict[str, object]:
         "comparison": replayed.comparison,
         "identical": replayed.identical,
         "changes": replayed.changes,
+        "stale": replayed.stale,
         "digest": replayed.digest,
         "ended": replayed.record.ended,
         "failure": None if failure is None else as_plain(failure),

@@ -1,0 +1,85 @@
+"""Make `pytest --pdb` stop inside the failing host.
+
+A failed Killpoint test raises its error long after the run has ended, so the traceback shows only reporting code.  This plugin replays the
+saved schedule, and hands the host's frames to pytest's own debugger while the run is stopped at the failure.  `--pdbcls` and output
+capturing therefore work as usual.
+
+The error must have the path of the schedule in `path`.  It may have the scenario class in `scenario`.
+"""
+
+from __future__ import annotations
+
+import sys
+from copy import copy
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    import pdb
+
+    from .debugger import Stop
+
+_BUILT_IN = "pdbinvoke"
+"""The name of the plugin with which pytest implements `--pdb`."""
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_configure(config: pytest.Config) -> None:
+    """Put `_HostPostMortem` in front of pytest's post-mortem debugger, if `--pdb` is given."""
+    built_in = config.pluginmanager.get_plugin(_BUILT_IN)
+    if built_in is not None:
+        config.pluginmanager.unregister(built_in)
+        config.pluginmanager.register(_HostPostMortem(built_in), _BUILT_IN)
+
+
+class _HostPostMortem:
+    def __init__(self, built_in: Any) -> None:
+        self._built_in = built_in
+        self._stop: Stop | None = None
+
+    def pytest_exception_interact(self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: Any) -> None:
+        if not self._debug_in_host(node, call, report):
+            self._built_in.pytest_exception_interact(node, call, report)
+
+    def pytest_internalerror(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
+        self._built_in.pytest_internalerror(excinfo)
+
+    def pytest_enter_pdb(self, pdb: pdb.Pdb) -> None:
+        if self._stop is not None:
+            from .debugger import add_commands  # noqa: PLC0415  # heavy
+
+            add_commands(pdb, self._stop.world)
+            pdb.message(self._stop.header)
+
+    def _debug_in_host(self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: Any) -> bool:
+        """Open the debugger in the failing host.  Return False if the error does not come from a schedule that fails."""
+        error = call.excinfo.value if call.excinfo is not None else None
+        path = getattr(error, "path", None)
+        if not isinstance(path, Path | str) or not str(path).endswith(".json") or f"{__package__}.sim.session" not in sys.modules:
+            return False
+        from .cli.errors import is_bad_input  # noqa: PLC0415  # heavy, like the next three
+        from .debugger import NoStopError, stop_at_failure  # noqa: PLC0415
+        from .run import load  # noqa: PLC0415
+        from .sim.debugging import ignoring_breakpoints  # noqa: PLC0415
+
+        def interact(stop: Stop) -> None:
+            in_host = copy(call)
+            in_host.excinfo = pytest.ExceptionInfo.from_exception(AssertionError(stop.header).with_traceback(stop.traceback))
+            self._stop = stop
+            try:
+                self._built_in.pytest_exception_interact(node, in_host, report)
+            finally:
+                self._stop = None
+
+        try:
+            with ignoring_breakpoints():
+                run = load(path, getattr(error, "scenario", None))
+                stop_at_failure(run.record, run.scenario, interact)
+        except Exception as problem:
+            if not isinstance(problem, NoStopError) and not is_bad_input(problem):
+                raise
+            node.config.get_terminal_writer().line(f"\nkillpoint: the debugger stops in the test, not in a host: {problem}")
+            return False
+        return True
