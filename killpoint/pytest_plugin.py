@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
     from _pytest.terminal import TerminalReporter
 
+pytest_plugins = ["killpoint.pytest_pdb"]
+
 _OPTIONS = pytest.StashKey[Options]()
 _SEED = pytest.StashKey[int]()
 _TESTS = pytest.StashKey[dict[Explored, None]]()
