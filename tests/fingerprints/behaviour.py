@@ -1,7 +1,8 @@
 """Tie the recorded run digests to the version of the simulator's behaviour, which saved schedules carry.
 
-`behaviour.json` holds a hash of each scenario's run digests for every version.  Entries are added and never changed.  After
-`fingerprints.py` has recorded other digests, raise `BEHAVIOUR` in sim/codec.py and run:
+`behaviour.json` holds, for every version, a hash of the run digests of each set of schedules.  Entries are added and never changed.  If
+the same schedules give other digests, raise `BEHAVIOUR` in sim/codec.py.  A change to the generator makes other schedules, and needs no new
+version.  In both cases, after `fingerprints.py`, run:
 
     python tests/fingerprints/behaviour.py
 """
@@ -19,9 +20,9 @@ VERSIONS = Path(__file__).resolve().with_suffix(".json")
 
 
 def hash_runs(fingerprints):
-    """Return a hash of the run digests for each platform and scenario."""
+    """Return a hash of the run digests for each platform, scenario and set of schedules."""
     return {
-        f"{platform} {name}": hashlib.sha256(" ".join(fingerprint["runs"]).encode()).hexdigest()[:32]
+        f"{platform} {name} {fingerprint['schedules'][:8]}": hashlib.sha256(" ".join(fingerprint["runs"]).encode()).hexdigest()[:32]
         for platform, scenarios in fingerprints.items()
         for name, fingerprint in scenarios.items()
     }
