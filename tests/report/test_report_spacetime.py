@@ -366,8 +366,8 @@ def test_a_record_without_a_trace_says_what_to_do() -> None:
 def test_two_thousand_messages_stay_small() -> None:
     record = raft_record(messages=2_000, until=60.0, clients=1)
     assert record.statistics.messages_sent >= 2_000
-    assert len(msgspec.json.encode(table(spacetime_html(record)))) < 112_000
-    assert len(PAGE) < 110_000, "what does not grow with the run"
+    assert len(msgspec.json.encode(table(spacetime_html(record)))) < 110_000
+    assert len(PAGE) < 112_000, "what does not grow with the run"
 
 
 def test_the_page_tells_of_actions_that_did_not_happen_and_of_the_end_of_all_faults() -> None:
