@@ -33,15 +33,15 @@ def run(options: Namespace) -> int:
         raise UsageError("--host names the host that the debugger stops in: add --break-at T or --pdb")
     if debugs and options.json:
         raise UsageError("--json cannot be combined with --break-at or --pdb, because the debugger writes to standard output")
-    for option, path in (("--html", options.html), ("--save", options.save)):
-        if path is not None:
-            refuse_unwritable(path, options.file, option=f"{option}: ")
     options.heartbeat.begin("the run")
     # A prompt would break the JSON document.  With a debugger option, the second run is the one that stops.
     with ignoring_breakpoints() if debugs or options.json else host_breakpoints():
         replayed = load_variant(options.file, options)
     if options.host is not None and options.host not in replayed.record.hosts:
         raise UsageError(f"--host: there is no host {options.host!r}; there are {', '.join(replayed.record.hosts)}")
+    for option, path in (("--html", options.html), ("--save", options.save)):
+        if path is not None:
+            refuse_unwritable(path, options.file, option=f"{option}: ")
     if options.html is not None:
         _write("--html", options.html, replayed.timeline(until).save)
     if options.save is not None:
