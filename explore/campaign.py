@@ -31,6 +31,7 @@ def search(
     mutant: str | None = None,
     budget: str | None = None,
     nemesis: str | NemesisLike | None = None,
+    max_actions: int | None = None,
     reference: str | None = None,
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
@@ -46,7 +47,7 @@ def search(
             if stop():
                 return None
             schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
-            record = run(schedule.replace(scenario=reference or schedule.scenario), scenario)
+            record = run(schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions]), scenario)
             record = msgspec.structs.replace(record, nemeses=nemeses)
             each(number, record)
             if record.failure is not None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -68,6 +69,11 @@ class Finding(msgspec.Struct, frozen=True):
 
     def lines(self, replay: str | None = None) -> list[str]:
         """What to show; `replay` is the command that replays it, if it is not the command line's own."""
+        command = f"killpoint replay {shlex.quote(str(self.path))}"
+        return [*self.summary_lines(), f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
+
+    def summary_lines(self) -> list[str]:
+        """Return the evidence, the result of shrinking and the schedule."""
         record, shrunk = self.record, self.shrunk
         schedule = record.schedule
         lines = failing_lines(record)
@@ -80,11 +86,9 @@ class Finding(msgspec.Struct, frozen=True):
             f"{'; ended early, since each takes long' if shrunk.cut_short else ''}"
             f"{f'; its {what} the limit, `killpoint shrink` goes on' if shrunk.spent else ''}"
             f"{'; interrupted, `killpoint shrink` goes on' if shrunk.stopped else ''}), "
-            f"{self.confirmation.words}; {conditions_text(record)}:"
+            f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indented(["(no action is needed)"])
-        lines.append(f"Replay:   {replay or f'killpoint replay {self.path}'}")
-        lines.append(f"Look:     killpoint replay {self.path} --html run.html")
         return lines
 
 
@@ -102,9 +106,10 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     return tally
 
 
-def file_name(name: str, record: Record) -> str:
+def file_name(name: str, record: Record | str) -> str:
     """`TestRegister-3fa91c02.json`: a name that a file system takes, and the first digits of the run's digest."""
-    return f"{re.sub(r'[^A-Za-z0-9_.-]+', '-', name).strip('.-') or 'schedule'}-{record.digest[:8]}.json"
+    digest = record if isinstance(record, str) else record.digest
+    return f"{re.sub(r'[^A-Za-z0-9_.-]+', '-', name).strip('.-') or 'schedule'}-{digest[:8]}.json"
 
 
 def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0) -> Path:

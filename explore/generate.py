@@ -85,9 +85,11 @@ def generate_named(
     budget: str | None = None,
     where: Sequence[Crossing] | None = None,
     nemesis: str | NemesisLike | None = None,
+    arguments: Arguments | None = None,
 ) -> Generated:
-    """Return the same schedule as `generate`, with the names of its nemeses."""
+    """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
     ctx = _numbered(scenario, seed, number, mutant, budget, where)
+    ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = _complete(ctx, DEFAULT if where is not None else select(scenario.mutant(mutant), nemesis))
     return Generated(schedule, tuple(ctx.used))
 

@@ -1,36 +1,53 @@
-"""What a test session asks of the machines in it.
+"""The options of the test that is running.
 
-The pytest plugin sets these before a test runs; a machine reads them when it runs.  A module of its own, so that the plugin
-need not import Hypothesis into projects that do not use Killpoint.
+The pytest plugin sets them, and machines and clusters read them.  This module is light, so that the plugin does not import Hypothesis into
+projects that do not use Killpoint.
 """
 
 from __future__ import annotations
 
+import shlex
+from binascii import crc32
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, Literal
 
-__all__ = ["PROFILES", "Options", "current", "use"]
+__all__ = ["DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "Options", "as_seed", "current", "use"]
 
 PROFILES = {"quick": 25, "default": 150, "nightly": 5000}
 """Schedules per test."""
 
+DEFAULT_MOST, DEFAULT_SECONDS = 1000, 30.0
+"""Under the default profile, a test continues to this many schedules or seconds of real time."""
+
 
 @dataclass(frozen=True)
 class Options:
-    """How the machines of one test explore.
+    """How one test explores, and the notes that it leaves for the plugin.
 
-    `examples` overrides the profile's number of schedules.  `seed` decides everything that is drawn, and `again` is
-    the option of pytest that gives it once more.  With `replay` the test
-    runs this schedule and nothing else.  `corpus` is a folder of schedules to run first.  `test` is how reports call the test,
-    and `node` what pytest is to be given to select it; both are empty outside of pytest.
+    Attributes:
+        profile: A key of `PROFILES`.  It beats Hypothesis's settings if `profile_given`.
+        examples: The number of schedules, whatever else is set.
+        seed: Decides all schedules.  `seed_source` says whether `--killpoint-seed`, `--hypothesis-seed` or neither gave it.
+        again: Replaces the options that a failure names for repeating the test.
+        replay: Run this schedule and nothing else.
+        corpus: A folder of schedules to run first.
+        test: The test's name.  It is empty outside of pytest.
+        node: The pytest argument that selects the test.  It is empty outside of pytest.
+        folder: Where failures are saved.
+        determinism: The number of schedules to compare between two processes.
+        tell: Prints a line while the test is still running.
+        statistics: Leave Hypothesis's statistics in the notes.
+        absolute: Name files by their absolute paths in commands.
+        clusters: If a list, each new `Cluster` adds itself, so that the plugin can finish it.
     """
 
     profile: str = "default"
     examples: int | None = None
     seed: int = 0
-    again: str = "the same --killpoint-seed"
+    again: str = ""
     replay: Path | None = None
     corpus: Path | None = None
     test: str = ""
@@ -38,27 +55,53 @@ class Options:
     folder: Path = Path(".killpoint")
     determinism: int = 0
     notes: dict[str, str] = field(default_factory=dict)
-    """What the test has to say besides pass or fail: `summary` of what was run, what `struck` in it, `vacuous` where that was empty."""
     tell: Callable[[str], None] = lambda _line: None
-    """Says something while the test still runs."""
+    profile_given: bool = False
+    seed_source: Literal["killpoint", "hypothesis", "default"] = "killpoint"
+    nemesis: str | None = None
+    require_sometimes: bool = False
+    statistics: bool = False
+    absolute: bool = False
+    clusters: list[Any] | None = None
 
     @property
     def schedules(self) -> int:
-        """How many schedules to run."""
+        """The number of schedules that the test runs at least, if Hypothesis's settings give none."""
         return self.examples if self.examples is not None else PROFILES[self.profile]
 
+    def add_note(self, key: str, sentence: str) -> None:
+        """Append a sentence to a note, unless the note already has it."""
+        if sentence not in self.notes.get(key, ""):
+            self.notes[key] = f"{self.notes.get(key, '')} {sentence}".lstrip()
 
-_stack: list[Options] = [Options()]
+    def portable(self, path: Path) -> Path:
+        """Return a path as a command should name it."""
+        return path.absolute() if self.absolute else path
+
+    def replay_command(self, path: Path) -> str:
+        """Return the shell command that replays a schedule with this test."""
+        file = shlex.quote(str(self.portable(path)))
+        return f"pytest {shlex.quote(self.node)} --killpoint-replay={file}" if self.node else f"killpoint replay {file}"
+
+
+def as_seed(value: object) -> int:
+    """Turn one of Hypothesis's seeds, which may be any hashable value, into an integer of 64 bits."""
+    if isinstance(value, int):
+        return value if -(2**63) <= value < 2**63 else value % 2**63
+    return crc32(repr(value).encode())
+
+
+_stack: list[Options] = []
 
 
 def current() -> Options:
-    """The options of the test that is running."""
-    return _stack[-1]
+    """Return the options of the test that is running, or the defaults outside of pytest."""
+    return _stack[-1] if _stack else Options(seed_source="default")
 
 
 @contextmanager
 def use(options: Options) -> Iterator[None]:
-    """Let these options hold within."""
+    """Make `options` the current ones inside the block."""
     _stack.append(options)
     try:
         yield

@@ -44,7 +44,7 @@ class Saved(msgspec.Struct, frozen=True):
         size = counted(len(schedule.actions), "action")
         return [
             *failing_lines(self.record),
-            f"Has failed before, and does so still: {size}; {conditions_text(self.record)}:",
+            f"Has failed before, and does so still: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
             f"Replay:   killpoint replay {self.path}",
             f"Look:     killpoint replay {self.path} --html run.html",

@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING
 from ._moved import install as _install_old_paths
 
 if TYPE_CHECKING:
-    from . import nemeses
+    from . import nemeses, strategies
     from .checking import check
     from .explore.drills import Drill, ends, observes
-    from .explore.machine import machine
     from .pictures import Picture, draw
     from .recorder import Recorder
     from .run import Run, load
@@ -23,19 +22,28 @@ if TYPE_CHECKING:
     from .sim.scenario import Client, Failed, Scenario, Unknown, operation, planted, unique
     from .sim.schedule import Boundary, Call, Inject, Noise, Schedule
     from .sim.session import Session
+    from .testing.cluster import Cluster
+    from .testing.cluster_machine import ClusterMachine
+    from .testing.errors import ClusterError, KillpointWarning, PropertyFailedError
+    from .testing.machine import machine
 
 __all__ = [
     "Boundary",
     "Call",
     "Client",
+    "Cluster",
+    "ClusterError",
+    "ClusterMachine",
     "Disk",
     "Drill",
     "Failed",
     "Host",
     "Inject",
+    "KillpointWarning",
     "Message",
     "Noise",
     "Picture",
+    "PropertyFailedError",
     "Recorder",
     "Run",
     "Scenario",
@@ -52,13 +60,13 @@ __all__ = [
     "observes",
     "operation",
     "planted",
+    "strategies",
     "unique",
 ]
 
 _HOMES = {
     "checking": ("check",),
     "explore.drills": ("Drill", "ends", "observes"),
-    "explore.machine": ("machine",),
     "pictures": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "run": ("Run", "load"),
@@ -66,9 +74,13 @@ _HOMES = {
     "sim.scenario": ("Client", "Failed", "Scenario", "Unknown", "operation", "planted", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule"),
     "sim.session": ("Session",),
+    "testing.cluster": ("Cluster",),
+    "testing.cluster_machine": ("ClusterMachine",),
+    "testing.errors": ("ClusterError", "KillpointWarning", "PropertyFailedError"),
+    "testing.machine": ("machine",),
 }
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
-_MODULES = {"faults": "sim.faults", "nemeses": "nemeses"}
+_MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "strategies": "strategies"}
 
 _install_old_paths()
 

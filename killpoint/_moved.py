@@ -25,6 +25,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         {"LIMPING": 2, "PARTIAL": 6, "STRAGGLING": 6, "SLOW_NETWORK": "explore.nemeses.swarm:SLOW_NETWORK"},
     ),
     "explore.limping": ("explore.nemeses.slow_disk", {"limping": "inject_slow_disk"}),
+    "explore.machine": ("testing.machine", {}),
     "explore.plans": ("explore.nemeses.plans", {"intents": "draw_intents", "ordered": "sort_steps"}),
     "explore.quorums": (
         "explore.nemeses.quorum_contention",

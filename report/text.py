@@ -79,9 +79,12 @@ def failure_lines(record: Record) -> list[str]:
     return [*failing_lines(record), f"Schedule ({conditions_text(record)}):", *run_lines(record)]
 
 
-def conditions_text(record: Record) -> str:
-    """What a run depends on besides its actions: `settings batch 1; noise 0; seed 5`, with those settings that somebody has changed."""
-    return f"{settings_text(record)}{noise_text(record.schedule.noise)}; seed {record.schedule.seed}"
+def conditions_text(record: Record, *, seed: bool = True) -> str:
+    """Describe what a run depends on besides its actions: `settings batch 1; noise 0; seed 5`.
+
+    Reports of a search leave out the schedule's `seed`, which readers would mistake for the seed of the search.
+    """
+    return f"{settings_text(record)}{noise_text(record.schedule.noise)}{f'; seed {record.schedule.seed}' if seed else ''}"
 
 
 def settings_text(record: Record) -> str:

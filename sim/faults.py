@@ -76,6 +76,7 @@ from .process_faults import (
     memory_shortages,
     slow_cpus,
 )
+from .scripted_faults import Heal, NoticeTheft, Restart, Resume, Split
 
 if TYPE_CHECKING:
     from .machine import Machine
@@ -91,6 +92,8 @@ __all__ += ["DiskLoss", "DiskSwap", "Flap", "MemoryLimit", "OutOfMemory", "SlowC
 __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_shortages", "shapes", "slow_cpus", "swizzles"]
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
+__all__ += ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
+
 
 class _Stop(Fault, frozen=True):
     """What killing and losing power have in common; `duration` is how long the host stays down."""

@@ -17,7 +17,7 @@ from .mix import Cast, FaultMix, duration_of, target_of
 if TYPE_CHECKING:
     from .world import World
 
-__all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "flaps", "partitions", "shapes", "swizzles"]
+__all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partitions", "shapes", "swizzles"]
 
 Link = tuple[str, str]
 
@@ -48,13 +48,22 @@ class Partition(Fault, frozen=True):
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
         links, inside = _links(self.shape, world.system, machine.name)
-        if all(world.network.is_cut(*link) for link in links):
-            return FaultOutcome("nothing")
-        if not _affords_cut(world, links):
-            return FaultOutcome("over-budget")
-        cut = _cut(world, links, inside)
-        world.end_later(self.duration, lambda: _heal(world, links, cut))
-        return FaultOutcome("struck", tuple(inside))
+        return _cut_for(world, links, inside, self.duration)
+
+
+def cut_off(world: World, inside: Sequence[str], duration: float) -> FaultOutcome:
+    """Cut all links between these hosts and the rest of the system for `duration` seconds."""
+    return _cut_for(world, _both_ways(inside, [host for host in world.system if host not in inside]), inside, duration)
+
+
+def _cut_for(world: World, links: Sequence[Link], inside: Sequence[str], duration: float) -> FaultOutcome:
+    if all(world.network.is_cut(*link) for link in links):
+        return FaultOutcome("nothing")
+    if not _affords_cut(world, links):
+        return FaultOutcome("over-budget")
+    cut = _cut(world, links, inside)
+    world.end_later(duration, lambda: _heal(world, links, cut))
+    return FaultOutcome("struck", tuple(inside))
 
 
 def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Link], list[str]]:

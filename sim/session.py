@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import gc
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
@@ -119,6 +119,7 @@ class Session:
         self._busy = 0
         self._missed: dict[int, str] = {}
         self._calm = False
+        self._lingers_from: float | None = None
         self._calmed: float | None = None
         self._survived = False
         """Whether no more hosts than the system tolerates have lasting damage; known when all faults have ended."""
@@ -200,6 +201,31 @@ class Session:
     def stopped(self) -> bool:
         """True once a property was violated, or the run gave up."""
         return self.world.stopped
+
+    @property
+    def schedule(self) -> Schedule:
+        """The schedule of the actions that have been applied."""
+        return self._header.replace(actions=tuple(self._actions))
+
+    @property
+    def applied(self) -> int:
+        """The number of actions that have been applied."""
+        return len(self._actions)
+
+    @property
+    def strikes(self) -> Sequence[Strike]:
+        """The effects of the faults so far, in order."""
+        return self._strikes
+
+    def is_idle(self, client: str) -> bool:
+        """Return True if the client can begin an operation now."""
+        desk = self._desks[client]
+        return desk.task is not None and not desk.machine.paused
+
+    def end_faults_at(self, calm_at: float) -> None:
+        """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
+        self._header = self._header.replace(calm_at=calm_at)
+        self._lingers_from = self._actions[-1].at if self._actions else 0.0
 
     def advance_to(self, time: float) -> None:
         """Process every event before `time`."""
@@ -289,6 +315,8 @@ class Session:
         world.strike_index, world.strike_action, world.striking = outer
         if world.trace is not None:
             world.amend(index, outcome(result))
+        if result.effect == "struck":
+            world.injected[number] = fault, result.hosts
         phase = phases[result.hosts[0]] if result.hosts else ""
         self._strikes.append(Strike(number, fault.kind(), result.effect, world.now, index, phase, result.hosts, result.detail))
         world.note((11, world.now, number, result.effect, result.detail))
@@ -386,7 +414,9 @@ class Session:
 
     def linger(self) -> None:
         """Go on from the last action to the moment at which all faults end."""
-        self.world.advance(max(LINGER, self._header.calm_at - self.world.now))
+        start = self.world.now if self._lingers_from is None else self._lingers_from
+        with self.world.drive:
+            self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
 
     def _calm_down(self) -> None:
         world = self.world
@@ -449,7 +479,7 @@ class Session:
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
         return Record(
-            schedule=self._header.replace(actions=tuple(self._actions)),
+            schedule=self.schedule,
             digest=world.digest.hexdigest(),
             ended=world.now,
             history=History.simulated(world.history),

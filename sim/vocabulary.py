@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from .fault import ANY
 from .schedule import Action, Call, DiskNoise, MessageNoise, Override, Schedule, TaskNoise
+from .scripted_faults import Split
 
 if TYPE_CHECKING:
     from .scenario import Scenario
@@ -58,6 +59,9 @@ def _of_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, Non
     for target in aims:
         if target is not None and target not in targets:
             yield f"there is no host or role {target!r}{_have(targets)}"
+    for host in action.fault.hosts if isinstance(action.fault, Split) else ():
+        if host not in (*scenario.hosts, *scenario.spares):
+            yield f"there is no host {host!r}{_have(scenario.hosts)}"
     if action.boundary is not None and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
         if action.boundary.event not in events and not action.boundary.event.startswith("disk:"):

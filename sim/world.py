@@ -110,7 +110,9 @@ class World(Chronicle, Membership[Machine]):
         self._ends = 0
         self._looks = 0
         self._timers = 0
-        self._at_calm: list[Callable[[], None]] = []
+        self._at_calm: list[tuple[int, Callable[[], None]]] = []
+        self.injected: dict[int, tuple[Fault, tuple[str, ...]]] = {}
+        """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.on_death: Callable[[Machine], None] = lambda _machine: None
         self.strike_index: int | None = None
         self.strike_action = 0
@@ -240,7 +242,7 @@ class World(Chronicle, Membership[Machine]):
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:
-            self._at_calm.append(guarded)
+            self._at_calm.append((self.strike_action, guarded))
 
     def tell(self, host: str, body: Value) -> None:
         """Send a host a message from outside the world, which arrives at once."""
@@ -266,9 +268,26 @@ class World(Chronicle, Membership[Machine]):
                 heapify(self.heap)
                 for entry in ending:
                     entry[4](entry[5])
-            for end in self._at_calm:
+            for _action, end in self._at_calm:
                 end()
             self._at_calm.clear()
+
+    def end_early(self, selects: Callable[[Fault, tuple[str, ...]], bool]) -> tuple[str, ...]:
+        """End now each lasting fault for which `selects(fault, hosts)` is true.  Return the hosts that those faults had hit."""
+        selected = {action for action, (fault, hosts) in self.injected.items() if selects(fault, hosts)}
+        selected.add(self.strike_action)  # a fault that ends in stages registers the later ones under the current action
+        ended: list[int] = []
+        while True:
+            timed = sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS and entry[2] in selected)
+            ends = [*((entry[2], entry[5]) for entry in timed), *(each for each in self._at_calm if each[0] in selected)]
+            if not ends:
+                return tuple(dict.fromkeys(host for action in ended if action in self.injected for host in self.injected[action][1]))
+            self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS or entry[2] not in selected]
+            heapify(self.heap)
+            self._at_calm[:] = [each for each in self._at_calm if each[0] not in selected]
+            for action, end in ends:
+                ended.append(action)
+                end()
 
     # -- slices -----------------------------------------------------------------------------------
 

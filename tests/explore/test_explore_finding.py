@@ -13,13 +13,13 @@ from explore_scenarios import Forgetful
 from killpoint.explore import finding
 from killpoint.explore.campaign import search
 from killpoint.explore.finding import UNSHRUNK, found, limit
-from killpoint.explore.machine import PropertyFailedError, machine
 from killpoint.explore.options import Options, use
 from killpoint.explore.shrink import Shrinker
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import DiskNoise
 from killpoint.sim.session import run
+from killpoint.testing.machine import PropertyFailedError, machine
 
 
 def failing() -> Record:

@@ -15,7 +15,6 @@ from replicated_register import ReplicatedRegister
 from killpoint import faults
 from killpoint.explore.catalog import reference_to
 from killpoint.explore.finding import save
-from killpoint.explore.machine import PropertyFailedError, ScenarioMachine, machine
 from killpoint.explore.options import Options, use
 from killpoint.report.text import failing_lines
 from killpoint.sim import codec
@@ -24,6 +23,7 @@ from killpoint.sim.record import Record
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
+from killpoint.testing.machine import PropertyFailedError, ScenarioMachine, machine
 
 STALE = Schedule(
     "replicated_register.py:ReplicatedRegister",
@@ -85,11 +85,12 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     assert lines[0].startswith("Linearizable(Register) fails: ")
     (middle,) = [place for place, line in enumerate(lines) if line.startswith("Shrunk from ")]
     limit = r"(; its runs were the limit, `killpoint shrink` goes on)?"  # which is a low one here
-    pattern = rf"Shrunk from \d+ actions to [234] \(\d+ runs, \d+\.\d s{limit}\), confirmed in a fresh process; noise 0; seed \d+:"
+    pattern = rf"Shrunk from \d+ actions to [234] \(\d+ runs, \d+\.\d s{limit}\), confirmed in a fresh process; noise 0:"
     assert re.fullmatch(pattern, lines[middle])
-    assert 2 <= len(lines[middle + 1 : -2]) <= 4
-    assert lines[-2] == f"Replay:   killpoint replay {failed.path}"
-    assert lines[-1] == f"Look:     killpoint replay {failed.path} --html run.html"
+    assert 2 <= len(lines[middle + 1 : -3]) <= 4
+    assert lines[-3] == f"Replay:   killpoint replay {failed.path}"
+    assert lines[-2] == f"Look:     killpoint replay {failed.path} --html run.html"
+    assert lines[-1] == "Seed:     --killpoint-seed=1"
     assert failed.__cause__ is None
     assert not hasattr(failed, "__notes__")
 
@@ -117,14 +118,14 @@ def test_a_failure_that_is_known_fails_at_once_and_again() -> None:
     first = failure(kind, Options(seed=1))
     again = failure(kind, Options(seed=2, examples=1))
     assert again.path == first.path
-    assert f"Has failed before: {first.path}; noise 0; seed " in str(again)
+    assert f"Has failed before: {first.path}; noise 0:" in str(again)
 
 
 def test_what_the_command_line_has_found_fails_the_test_too() -> None:
     path = save(stale_read(), ReplicatedRegister, Path(".killpoint"), ReplicatedRegister.label())
     failed = failure(machine(ReplicatedRegister), Options(examples=1, test="TestStale"))
     assert failed.path == path
-    assert f"Has failed before: {path}; noise 0; seed " in str(failed)
+    assert f"Has failed before: {path}; noise 0:" in str(failed)
     other = next(budget for budget in ("quorum-safe", "unlimited") if budget != codec.header(path).budget)
     assert "Has failed before" not in str(failure(machine(ReplicatedRegister, budget=other), Options(seed=1)))
 
@@ -133,7 +134,7 @@ def test_what_is_no_longer_a_schedule_of_the_scenario_is_not_replayed_from_the_f
     record = stale_read()
     save(record, ReplicatedRegister, Path(".killpoint"), "TestOneServer")
     Path(".killpoint/TestOneServer-0.json").write_text("{")
-    assert outcome(machine(OneServer), Options(examples=1)).wasSuccessful()
+    assert outcome(machine(OneServer), Options(examples=3)).wasSuccessful()
 
 
 def test_a_property_that_was_given_twice_is_told_once() -> None:
@@ -147,7 +148,7 @@ def test_a_replay_runs_this_schedule_and_nothing_else() -> None:
     path = save(record, ReplicatedRegister, Path("elsewhere"), "x")
     options = Options(replay=path, node="test_it.py::TestIt")
     failed = failure(machine(ReplicatedRegister), options)
-    assert f"Replayed: {path}; noise 0; seed {record.schedule.seed}:" in str(failed)
+    assert f"Replayed: {path}; noise 0:" in str(failed)
     assert f"Replay:   pytest test_it.py::TestIt --killpoint-replay={path}" in str(failed)
     assert options.notes["summary"] == f"replayed {path}"
     codec.write(path, STALE.replace(actions=STALE.actions[:2]))
@@ -167,7 +168,7 @@ def test_the_corpus_is_replayed_before_anything_is_explored() -> None:
     failed = failure(machine(ReplicatedRegister), Options(corpus=Path("corpus"), examples=1))
     assert failed.path == path
     assert f"A schedule of the regression corpus: {path}" in str(failed)
-    assert outcome(machine(OneServer), Options(corpus=Path("corpus"), examples=1)).wasSuccessful()
+    assert outcome(machine(OneServer), Options(corpus=Path("corpus"), examples=3)).wasSuccessful()
 
 
 def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replayed() -> None:
@@ -248,10 +249,7 @@ def test_budget_holds_for_every_run() -> None:
 
     class Watched(kind):  # type: ignore[misc, valid-type]
         def teardown(self) -> None:
-            if self._session is not None:
-                budgets.append(self._session.finish().schedule.budget)
-            super().teardown()
+            budgets.append(self.cluster.schedule.budget)
 
-    Watched.TestCase = type("T", (kind.TestCase,), {"killpoint_machine": Watched})  # type: ignore[assignment]
     assert outcome(Watched, Options()).wasSuccessful()
     assert budgets == ["unlimited"] * 3

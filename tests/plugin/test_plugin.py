@@ -12,11 +12,11 @@ import pytest
 import trio
 
 from killpoint import Client, Failed, Host, Scenario, Schedule, operation
-from killpoint.explore.machine import machine
 from killpoint.explore.options import Options, use
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.authors import AuthorError
+from killpoint.testing.machine import machine
 
 pytest_plugins = ["pytester"]
 
@@ -199,7 +199,7 @@ def test_properties_of_the_report_hold_schedule_and_command(project: pytest.Pyte
     text = project.runpytest_inprocess("-s", "--killpoint-seed=1").stdout.str()
     assert re.search(r"failed: killpoint_schedule = \.killpoint/TestRegister-[0-9a-f]{8}\.json", text)
     assert re.search(r"failed: killpoint_replay = pytest test_example\.py::TestRegister --killpoint-replay=", text)
-    assert re.search(r"failed: killpoint_summary = \d+ schedules, ", text)
+    assert re.search(r"failed: killpoint_summary = \d+ schedules?, ", text)
 
 
 def test_what_was_never_tried_is_told_even_if_the_test_passes(project: pytest.Pytester) -> None:
@@ -282,7 +282,7 @@ def test_a_property_that_cannot_judge_is_told_in_one_sentence() -> None:
         machine(Misjudged).TestCase("runTest").runTest()
     told = str(refused.value)
     assert told.startswith("finish() of the property Misjudging returned None (")
-    assert told.endswith("it must return a Verdict.  This was schedule 1 of TestIt; the same --killpoint-seed gives it again")
+    assert told.endswith("a Verdict.  This was schedule 1 of TestIt; --killpoint-seed=0 --killpoint-examples=2 gives it again")
 
 
 def test_where_a_property_cannot_judge_the_seed_is_told_although_the_header_is_not(project: pytest.Pytester) -> None:

@@ -1,0 +1,85 @@
+"""Write the `killpoint` section at the end of a pytest session, from the properties that the plugin has put into each test's report."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from .explore.options import Options
+from .orphans import Explored, orphans, orphans_of_corpus
+
+if TYPE_CHECKING:
+    from _pytest.terminal import TerminalReporter
+
+__all__ = ["PREFIX", "write_summary"]
+
+PREFIX = "killpoint_"
+"""The start of the names of Killpoint's properties in test reports and in JUnit XML."""
+
+_DETAILED = 5
+"""With more passing tests than this, the summary leaves out their counts of faults and operations."""
+
+
+def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
+    """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
+    passed, failed = _notes(terminal, "passed"), _notes(terminal, "failed")
+    lines = _explored(passed) if config.option.verbose >= 0 else []
+    if config.option.tbstyle in ("no", "line"):
+        lines += [notes["replay"] for _, notes in failed if "replay" in notes]
+    for key in ("vacuous", "unknown", "stale"):
+        lines += [f"{key}: {nodeid}: {notes[key]}" for nodeid, notes in passed if key in notes]
+    lines += _never_replayed(terminal, config, tests, corpus)
+    seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
+    if len(seeds) == 1:
+        lines += [f"to repeat: --killpoint-seed={seed}" for seed in seeds]
+    else:
+        lines += [f"to repeat {nodeid}: --killpoint-seed={notes['seed']}" for nodeid, notes in (*failed, *passed) if "seed" in notes]
+    if lines:
+        terminal.section("killpoint", sep="-")
+        for line in lines:
+            terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
+
+
+def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
+    return [
+        (report.nodeid, {name.removeprefix(PREFIX): str(value) for name, value in report.user_properties if name.startswith(PREFIX)})
+        for report in terminal.getreports(outcome)
+        if getattr(report, "when", "") == "call"
+    ]
+
+
+def _explored(passed: Sequence[tuple[str, dict[str, str]]]) -> list[str]:
+    """Describe what the passing tests ran.  That nothing failed means little by itself."""
+    explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
+    details = ("struck", "novelty") if len(explored) <= _DETAILED else ("novelty",)
+    lines = []
+    for nodeid, notes in explored:
+        lines += [f"{nodeid.removesuffix('::runTest')}: {notes['summary']}", *(f"    {notes[key]}" for key in details if key in notes)]
+    return lines
+
+
+def _never_replayed(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> list[str]:
+    """Name the saved schedules that no test replays.  That can only be known if all tests were collected."""
+    partial = [getattr(config.option, name, None) for name in ("collectonly", "lf", "ignore", "ignore_glob", "killpoint_replay")]
+    broken = any(isinstance(report, pytest.CollectReport) for report in terminal.stats.get("error", ()))
+    if broken or any(partial) or config.args_source is pytest.Config.ArgsSource.ARGS:
+        return []
+    lines = []
+    if saved := orphans(Options().folder, tests):
+        them = "it" if len(saved) == 1 else "them"
+        why = f"no test of that name explores that scenario any more; rename {them} after the test that does, or delete {them}"
+        lines.append(f"never replayed: {_first_few(saved)}: {why}")
+    kept = orphans_of_corpus(corpus, tests) if corpus is not None and Path.cwd() == config.rootpath else []
+    if kept:
+        them = "it" if len(kept) == 1 else "them"
+        why = f'no test explores that scenario any more; correct "scenario" in {them}, or delete {them}'
+        lines.append(f"never replayed: {_first_few(kept)}: {why}")
+    return lines
+
+
+def _first_few(paths: Sequence[Path]) -> str:
+    return ", ".join(os.path.relpath(path) for path in paths[:3]) + (f" and {len(paths) - 3} more" if len(paths) > 3 else "")

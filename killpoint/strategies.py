@@ -1,0 +1,92 @@
+"""Hypothesis strategies for use with `@given`::
+
+    @settings(deadline=None)
+    @given(schedules(Store))
+    def test_store(schedule):
+        run = Cluster.from_schedule(Store, schedule).finish()
+        assert all(row["outcome"] != "fail" for row in run.operations)
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+from hypothesis import strategies as st
+
+from .explore.catalog import reference_to
+from .explore.generate import Generated, check_nemesis, generate_named
+from .explore.nemeses.base import NemesisLike
+from .explore.pool import pooled
+from .properties.history import Value
+from .sim.scenario import Scenario, ScenarioError
+from .sim.schedule import Noise, Schedule
+from .sim.validation import validated
+
+if TYPE_CHECKING:
+    from hypothesis.internal.conjecture.data import ConjectureData
+
+__all__ = ["schedules"]
+
+_T = TypeVar("_T")
+
+_KEEP = 1 - 2**-24
+"""The probability of keeping an action.  The choice exists only so that Hypothesis's shrinker can flip it."""
+
+
+def schedules(
+    scenario: type[Scenario], *, mutant: str | None = None, budget: str | None = None, nemesis: str | NemesisLike | None = None
+) -> st.SearchStrategy[Schedule]:
+    """Return a strategy for the schedules that `killpoint explore` draws.
+
+    Hypothesis draws the arguments of operations from their own strategies.  It shrinks a schedule by dropping actions and noise, and by
+    simplifying those arguments.
+
+    Args:
+        scenario: The scenario class.
+        mutant: The name of a planted bug.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each schedule draws one by default.
+        nemesis: A nemesis, or names separated by commas, instead of the scenario's.
+
+    Raises:
+        ScenarioError: the scenario is malformed, or has no such mutant or nemesis.
+    """
+    problem = validated(scenario.mutant(mutant))
+    if problem is not None:
+        raise ScenarioError(problem)
+    check_nemesis(scenario, nemesis if isinstance(nemesis, str) else None, mutant=mutant)
+    reference = reference_to(scenario)
+    return GeneratedSchedules(scenario, mutant, budget, nemesis, lambda generated, **_: generated.schedule.replace(scenario=reference))
+
+
+def uniform_integers() -> st.SearchStrategy[int]:
+    """Return a strategy for 48-bit integers that shrink to 0.  `st.integers` favours a few values, which would repeat runs."""
+    return st.binary(min_size=6, max_size=6).map(int.from_bytes)
+
+
+class GeneratedSchedules(st.SearchStrategy[_T], Generic[_T]):
+    """Draws a numbered schedule, and returns `wrap(generated, simplest=...)`."""
+
+    def __init__(
+        self, scenario: type[Scenario], mutant: str | None, budget: str | None, nemesis: str | NemesisLike | None, wrap: Callable[..., _T]
+    ) -> None:
+        super().__init__()
+        self._scenario, self._mutant, self._budget, self._nemesis, self._wrap = scenario, mutant, budget, nemesis, wrap
+
+    def __repr__(self) -> str:
+        return f"schedules({self._scenario.__name__})"
+
+    def do_draw(self, data: ConjectureData) -> _T:
+        """Draw the number, then the arguments, then which actions stay."""
+
+        def argument(random: Random, description: object) -> Value:
+            return data.draw(description) if isinstance(description, st.SearchStrategy) else pooled(random, description)
+
+        number = data.draw(uniform_integers())
+        schedule, nemeses = generate_named(
+            self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
+        )
+        noise = schedule.noise if data.draw_boolean(_KEEP) else Noise()
+        actions = tuple(action for action in schedule.actions if data.draw_boolean(_KEEP))
+        return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)

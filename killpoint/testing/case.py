@@ -1,0 +1,105 @@
+"""The `TestCase` of a machine: replay the known failures, explore, and check that the exploration was not vacuous."""
+
+from __future__ import annotations
+
+import unittest
+from typing import TYPE_CHECKING, ClassVar
+
+from hypothesis import Phase
+from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
+
+from ..explore.determinism import check_determinism
+from ..explore.divergence import divergence_lines
+from ..explore.options import current
+from ..explore.patience import Patience, listening, longest
+from ..report.wording import clean
+from ..sim.authors import AuthorError
+from ..sim.record import Record
+from .config import NO_SETTINGS, Config, configure
+from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError
+from .numbered import explore_numbered
+from .progress import Progress
+from .regressions import Regressions
+from .reports import report_steps, shrink_and_report
+from .stateful import StepsFailure, explore_stateful
+
+if TYPE_CHECKING:
+    from .machine import BaseMachine
+
+__all__ = ["MachineTestCase"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+
+class MachineTestCase(unittest.TestCase):
+    """The base of each machine's `TestCase`.  Assign Hypothesis settings to `settings`."""
+
+    killpoint_machine: ClassVar[type[BaseMachine]]
+    settings: ClassVar[Settings] = NO_SETTINGS
+
+    def runTest(self) -> None:  # noqa: N802  # unittest's name
+        """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
+        kind, options = self.killpoint_machine, current()
+        config = configure(kind, self.settings, options)
+        with listening(Patience(options.tell, limit=longest())):
+            failed = _run_test(kind, config)
+        if failed is not None:
+            raise failed
+
+
+def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:
+    regressions = Regressions(kind, config)
+    if config.options.replay is not None:
+        return regressions.replay_file(config.options.replay)
+    failed = regressions.replay_known()
+    if failed is not None:
+        return failed
+    if config.has_phase(Phase.generate):
+        return _explore(kind, config, regressions) or _check_determinism(kind, config)
+    if not regressions.replayed:
+        raise unittest.SkipTest("the settings leave out Phase.generate, and there is no saved schedule to replay")
+    return None
+
+
+def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) -> BaseException | None:
+    """Explore, and return the first failure after shrinking it.
+
+    Raises:
+        AuthorError: a property, fault or nemesis raised an exception.  The message names the schedule.
+    """
+    config.options.notes["seed"] = str(config.seed)
+    progress = Progress(config, kind.expected())
+    tally = progress.tally
+    found: StepsFailure | Record | None
+    try:
+        found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
+    except AuthorError as error:
+        again = config.again(max(tally.schedules + 1, progress.batch_end))
+        raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} gives it again") from error
+    progress.write_notes(failed=found is not None)
+    kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
+    if isinstance(found, StepsFailure):
+        return report_steps(kind, config, found, progress.again)
+    if found is not None:
+        try:
+            failed = shrink_and_report(kind, config, found, progress.again)
+        except AuthorError as error:
+            which = f"This was in a run of shrinking schedule {tally.schedules} of {config.name}"
+            raise AuthorError(f"{error}.  {which}; {progress.again} gives it again") from error
+        regressions.remember(failed)
+        return failed
+    if tally.dead is not None:
+        return NothingSucceededError(tally.dead)
+    if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):
+        names = ", ".join(f'"{clean(name, 80)}"' for name in tally.never_held)
+        advice = "run more schedules, or add the faults and calls that lead there"
+        return NeverHeldError(f"These conditions held in none of {tally.schedules:,} runs: {names}; {advice}.\nSeed:     {progress.again}")
+    return None
+
+
+def _check_determinism(kind: type[BaseMachine], config: Config) -> NotDeterministicError | None:
+    """Run some schedules in two different processes, if `--killpoint-determinism` asks for that."""
+    if not config.options.determinism:
+        return None
+    report = check_determinism(kind.reference, schedules=config.options.determinism, seed=config.seed, mutant=kind.mutant)
+    return NotDeterministicError("\n".join(divergence_lines(kind.reference, report))) if report.divergence is not None else None

@@ -1,0 +1,541 @@
+"""`Cluster`: drive a simulated system step by step from a test, a Hypothesis rule or a notebook.
+
+Every step is recorded as an action of a schedule, and the schedule replays as the identical run.  An action comes before all events of its
+instant.  So after a wait that ends between two events, the clock moves on to the next microsecond, where the next action can be recorded.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from math import isfinite
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+from ..explore.catalog import reference_to
+from ..explore.options import current
+from ..properties.history import Complete, History, Invoke, Outcome, Value
+from ..properties.verdict import Status
+from ..report.text import failing_lines, run_lines, strike_text
+from ..run import Run
+from ..sim.debugging import ignoring_breakpoints
+from ..sim.fault import Fault
+from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
+from ..sim.record import Record, Strike
+from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
+from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ..sim.session import LINGER, Session, run
+from ..sim.vocabulary import strangers
+from .errors import ClusterError, PropertyFailedError, is_failure
+from .scripts import is_final_attempt, save_script, script_path
+
+__all__ = ["Cluster", "PendingCall"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+TICK = 1e-6
+"""The resolution of recorded times, in virtual seconds."""
+
+
+class PendingCall:
+    """An operation that `Cluster.start` has invoked.
+
+    Attributes:
+        client: The client that runs it.
+        operation: Its name.
+        arguments: Its arguments by name, including the `unique` ones that were filled in.
+    """
+
+    def __init__(self, cluster: Cluster, call: Call, position: int, timeout: float) -> None:
+        self.client, self.operation, self.arguments = call.client, call.operation, call.arguments
+        self._cluster = cluster
+        self._history = cluster._session.world.history
+        self._invoke = next((event for event in self._history[position:] if isinstance(event, Invoke)), None)
+        self._position = position
+        self._complete: Complete | None = None
+        self._timeout = timeout
+
+    @property
+    def done(self) -> bool:
+        """True once the operation has ended, whatever its outcome."""
+        while self._complete is None and self._invoke is not None and self._position < len(self._history):
+            event = self._history[self._position]
+            self._position += 1
+            if isinstance(event, Complete) and event.operation == self._invoke.operation:
+                self._complete = event
+        return self._complete is not None
+
+    def wait(self) -> Value:
+        """Advance time until the operation has ended, and return its result.
+
+        Raises:
+            Failed: it certainly did not take effect.
+            Unknown: it timed out or lost its connection, so it may or may not have taken effect.
+            PropertyFailedError: a property was violated meanwhile.
+        """
+        if not self.done:
+            self._cluster._run_until(lambda: self.done, self._timeout + 1.0)
+        if self._complete is None:
+            raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
+        if self._complete.outcome is not Outcome.OK:
+            raise (Failed if self._complete.outcome is Outcome.FAIL else Unknown)(self._complete.error)
+        return self._complete.result
+
+    def __repr__(self) -> str:
+        state = self._complete.outcome.value if self.done and self._complete is not None else "pending"
+        return f"<{self.client} {self.operation}({', '.join(map(repr, self.arguments.values()))}): {state}>"
+
+
+class Cluster:
+    """A running simulation of a scenario.  Virtual time passes only in `call`, `advance` and `run_until`.
+
+    The scenario's properties are checked at every event, and the step that violates one raises `PropertyFailedError`.  Leaving the `with`
+    block calls `finish`.  If the block fails, the schedule is saved in `.killpoint/scripts/`::
+
+        with Cluster(Store) as cluster:
+            cluster.call("put", key="x", value=1)
+            cluster.kill("db")
+            cluster.restart("db")
+            assert cluster.call("get", key="x") == 1
+
+    Args:
+        scenario: The scenario class.
+        seed: Decides the random choices of hosts and of the noise.
+        mutant: The name of a planted bug.
+        settings: Values for the scenario's `settings`.  Each defaults to its first value.
+        noise: Random delays, losses and duplicates.  There are none by default.
+        budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
+            the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
+        check: If False, a violation ends the run without raising, and later steps do nothing.
+
+    Raises:
+        ScenarioError: the scenario is malformed, or has no such mutant, setting or budget.
+    """
+
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        *,
+        seed: int = 0,
+        mutant: str | None = None,
+        settings: Mapping[str, Value] | None = None,
+        noise: Noise | None = None,
+        budget: str | None = None,
+        check: bool = True,
+    ) -> None:
+        if budget not in (None, "quorum-safe", "unlimited"):
+            raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")
+        if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
+            raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
+        reference, limit = _reference(scenario), budget or "unlimited"
+        session = Session(scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference)
+        self._open(scenario, session, check=check)
+        self._infer_budget = budget is None
+
+    @classmethod
+    def from_schedule(cls, scenario: type[Scenario], schedule: Schedule, *, check: bool = True) -> Self:
+        """Start a cluster under a schedule's seed, noise and settings, and apply all of its actions.
+
+        Raises:
+            PropertyFailedError: a property was violated, and `check` is true.
+        """
+        cluster = cls.__new__(cls)
+        cluster._open(scenario, Session.under(schedule, scenario, reference=_reference(scenario)), check=check)
+        cluster._reserve_unique(*schedule.actions)
+        cluster._apply(*schedule.actions)
+        return cluster
+
+    def _open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
+        self.scenario = scenario
+        self._session = session
+        self._kind = type(session.scenario)
+        self._check = check
+        self._infer_budget = False
+        self._saves = True
+        self._unique = 0
+        self._awaited: list[int] = []
+        self._record: Record | None = None
+        self._closed = False
+        self._options = current()
+        for _field, _index, problem in strangers(session.schedule, scenario.fitted(session.schedule.settings)):
+            session.close()
+            raise ScenarioError(problem)
+        if self._options.clusters is not None:
+            self._options.clusters.append(self)
+
+    def _hand_over(self) -> None:
+        """Leave saving and finishing to the state machine that owns this cluster."""
+        self._saves = False
+        if self._options.clusters is not None:
+            self._options.clusters.remove(self)
+
+    def _reserve_unique(self, *actions: Action) -> None:
+        """Keep the `unique` values of these actions from being filled in again."""
+        for action in actions:
+            if isinstance(action, Call) and (spec := self._session.operations.get(action.operation)) is not None:
+                used = [value for name, value in action.arguments.items() if spec.arguments.get(name) is unique and isinstance(value, int)]
+                self._unique = max([self._unique, *used])
+
+    # -- operations -------------------------------------------------------------------------------
+
+    def call(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> Value:
+        """Invoke an operation as `start` does, wait until it ends, and return its result.
+
+        Raises:
+            Failed: it certainly did not take effect.
+            Unknown: it timed out or lost its connection, so it may or may not have taken effect.
+        """
+        return self.start(operation, *values, client=client, **arguments).wait()
+
+    def start(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> PendingCall:
+        """Invoke an operation without waiting for it, so that faults and other operations can overlap it.
+
+        Args:
+            operation: The name of an `@operation` of the scenario.
+            values: Its arguments in the order of `@operation`.
+            client: The client that runs it.  The default is the first free one.  Time advances until the client is free.
+            arguments: Its arguments by name.  One that is declared `unique` may be left out.
+
+        Raises:
+            ScenarioError: there is no such operation or client, or the arguments do not fit.
+            ClusterError: the client stayed busy, down or paused.
+        """
+        spec = self._session.operations.get(operation)
+        names = list(spec.arguments) if spec is not None else []
+        if spec is not None and (len(values) > len(names) or not arguments.keys().isdisjoint(names[: len(values)])):
+            raise ScenarioError(f"operation {operation} takes {', '.join(names) or 'no arguments'}, each at most once")
+        return self._start(operation, client, dict(zip(names, values, strict=False)) | arguments)
+
+    def _start(self, operation: str, client: str | None, given: dict[str, Value]) -> PendingCall:
+        session = self._session
+        declared = session.operations[operation].arguments if operation in session.operations else {}
+        missing = [name for name, description in declared.items() if description is unique and name not in given]
+        given |= {name: self._unique + number for number, name in enumerate(missing, 1)}
+        given = {name: given[name] for name in (*declared, *given) if name in given}
+        clients = self.clients if client is None else (client,)
+        self._validate(Call(self.now, clients[0], operation, given))
+        longest = max(each.timeout for each in session.operations.values())
+        if not self._run_until(lambda: any(map(session.is_idle, clients)), longest + 1.0) and not session.stopped:
+            raise ClusterError(f"{operation} cannot start, because {' and '.join(clients)} stayed busy, down or paused")
+        action = Call(self.now, next(filter(session.is_idle, clients), clients[0]), operation, given)
+        self._reserve_unique(action)
+        position = len(session.world.history)
+        self._apply(action)
+        return PendingCall(self, action, position, session.operations[operation].timeout)
+
+    # -- faults -----------------------------------------------------------------------------------
+
+    def kill(self, host: str, *, at: str | None = None) -> None:
+        """Kill a host as SIGKILL does.  It stays down until `restart`, and its disk loses nothing.
+
+        Args:
+            host: A host's name or a role such as `"leader"`.  Without `at` it may be `"minority"`, `"majority"` or `"all"`.
+            at: Wait until the host next reaches this kill point, or `"send"`, `"deliver"`, `"disk"` or for example `"disk:fsync"`.
+
+        Raises:
+            ClusterError: the host is already down, no host has the role, or the budget does not allow it.
+        """
+        self._require(Kill(target=host), None if at is None else Boundary(host, at))
+
+    def power_loss(self, host: str, *, keep: str = "none", at: str | None = None) -> None:
+        """Cut a host's power.  This is `kill`, except that the disk keeps only what `keep` says of its unsynced data."""
+        self._require(PowerLoss(target=host, keep=keep), None if at is None else Boundary(host, at))
+
+    def restart(self, host: str | None = None) -> None:
+        """Restart a host that is down, or all of them.
+
+        Raises:
+            ClusterError: the named host is not down.
+        """
+        for name in self.down if host is None else (host,):
+            self._require(Restart(target=name))
+
+    def pause(self, host: str, *, at: str | None = None) -> None:
+        """Stop a host as SIGSTOP does, until `resume`.  The arguments and errors are those of `kill`."""
+        self._require(Pause(target=host), None if at is None else Boundary(host, at))
+
+    def resume(self, host: str | None = None) -> None:
+        """Resume a paused host, or all of them.
+
+        Raises:
+            ClusterError: the named host is not paused.
+        """
+        for name in self.paused if host is None else (host,):
+            self._require(Resume(target=name))
+
+    def partition(self, host: str, *others: str, shape: str = "isolate") -> None:
+        """Cut one host, or a group of hosts, off from the rest of the system until `heal`.  Clients still reach every host.
+
+        Args:
+            host: A host's name.  A single host may also be given by its role.
+            others: More hosts on the same side.
+            shape: For a single host: `"isolate"`, `"inbound"`, `"outbound"`, `"halves"`, `"bridge"` or `"majorities-ring"`.
+
+        Raises:
+            ClusterError: the links are already cut, no host has the role, or the budget does not allow it.
+        """
+        if others and shape != "isolate":
+            raise ScenarioError(f"a partition of the shape {shape} takes a single host")
+        self._require(Split(hosts=(host, *others)) if others else Partition(target=host, shape=shape))
+
+    def heal(self) -> None:
+        """End all partitions, if there are any."""
+        self.inject(Heal())
+
+    def compromise_key(self, key: str) -> None:
+        """Steal one of the scenario's `keys`.  This calls `Scenario.compromise`.
+
+        Raises:
+            ClusterError: `Scenario.compromise` returned no host.
+        """
+        self._require(CompromiseKey(issuer=key))
+
+    def notice_theft(self, key: str) -> None:
+        """Notice that a key was stolen.  This calls `Scenario.notice`, which typically starts the revocation.
+
+        Raises:
+            ClusterError: the key is not stolen, or the theft was already noticed.
+        """
+        self._require(NoticeTheft(issuer=key))
+
+    def inject(self, fault: Fault, boundary: Boundary | None = None) -> Strike | None:
+        """Inject any fault now, or when a host reaches `boundary`.  It is not an error if the fault has no effect.
+
+        Returns:
+            The effect of the fault, or None while it waits for its boundary or if the run is over.
+        """
+        action = Inject(self.now, fault, boundary)
+        self._validate(action)
+        number = self._session.applied
+        self._apply(action)
+        return next((strike for strike in reversed(self._session.strikes) if strike.action == number), None)
+
+    def _require(self, fault: Fault, boundary: Boundary | None = None) -> None:
+        """Inject a fault.  A script that silently skipped one would pass without testing what it says."""
+        strike = self.inject(fault, boundary)
+        if strike is not None and not strike.struck:
+            why = strike_text(strike, at_length=True) if strike.effect == "over-budget" else f"did nothing in {self!r}"
+            raise ClusterError(f"{fault.describe()} {why}")
+        if boundary is not None:
+            self._awaited.append(self._session.applied - 1)
+
+    # -- time -------------------------------------------------------------------------------------
+
+    @property
+    def now(self) -> float:
+        """The virtual time in seconds."""
+        return self._session.now
+
+    def advance(self, seconds: float) -> None:
+        """Let virtual time pass.  Events at exactly the new time have not happened yet.
+
+        Raises:
+            ValueError: `seconds` is negative or not finite.
+        """
+        self._ensure_open()
+        self._session.advance_to(round(self.now + _duration(seconds), 6))
+        self._raise_if_violated()
+
+    def run_until(self, condition: Callable[[], object], *, within: float = 10.0) -> None:
+        """Advance time until `condition()` is true.  It is evaluated after every event.
+
+        Raises:
+            ClusterError: it was still false after `within` virtual seconds.
+        """
+        if not self._run_until(condition, _duration(within)) and not self._session.stopped:
+            raise ClusterError(f"the condition was still false after {within:g} virtual seconds, in {self!r}")
+
+    def _run_until(self, condition: Callable[[], object], within: float) -> bool:
+        self._ensure_open()
+        if condition():
+            return True
+        held = self._session.world.run_until(lambda: bool(condition()), within=within)
+        self._session.advance_to(round(self.now + TICK, 6))
+        self._raise_if_violated()
+        return held
+
+    # -- state ------------------------------------------------------------------------------------
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The names of the system's hosts."""
+        return self._session.world.members
+
+    @property
+    def clients(self) -> tuple[str, ...]:
+        """The names of the client hosts."""
+        return self._kind.client_names()
+
+    @property
+    def down(self) -> tuple[str, ...]:
+        """The hosts, clients and outsiders that are not running."""
+        machines = self._session.world.machines
+        return tuple(name for name in (*self.hosts, *self.clients, *self._kind.outsiders) if not machines[name].alive)
+
+    @property
+    def paused(self) -> tuple[str, ...]:
+        """The hosts that are paused."""
+        return tuple(name for name, machine in self._session.world.machines.items() if machine.paused)
+
+    @property
+    def cuts(self) -> tuple[tuple[str, str], ...]:
+        """The directed links (from, to) that are cut."""
+        return self._session.world.network.cuts
+
+    def observed(self, host: str) -> dict[str, Value]:
+        """Return the latest values that a host has passed to `host.observe` since it last started.
+
+        Raises:
+            ScenarioError: there is no such host.
+        """
+        machines = self._session.world.machines
+        if host not in machines:
+            raise ScenarioError(f"there is no host {host!r}; there are {', '.join(machines)}")
+        return dict(machines[host].observed)
+
+    def find(self, **observed: Value) -> tuple[str, ...]:
+        """Return the running hosts whose latest observations have these values, as in `find(role="leader")`."""
+        machines = self._session.world.machines.values()
+        return tuple(machine.name for machine in machines if machine.alive and observed.items() <= machine.observed.items())
+
+    @property
+    def history(self) -> History:
+        """A copy of the history so far.  Its `operations` are the calls and their results."""
+        return History.simulated(list(self._session.world.history))
+
+    @property
+    def schedule(self) -> Schedule:
+        """The steps so far, as a schedule that replays them."""
+        return self._record.schedule if self._record is not None else self._session.schedule.replace(calm_at=self._calm_at())
+
+    def __repr__(self) -> str:
+        links = [f"{sender}->{to}" for sender, to in self.cuts]
+        parts = [f"{what} {' '.join(names)}" for what, names in (("down", self.down), ("paused", self.paused), ("cut", links)) if names]
+        roles = [f"{' '.join(found) or 'no host'} is {role}" for role in self._kind.roles[:1] for found in [self.find(role=role)]]
+        state = "finished" if self._closed else "; ".join([*(parts or ["all hosts up"]), *roles])
+        return f"<Cluster of {self.scenario.label()} at {self.now:g} s: {state}>"
+
+    # -- ending -----------------------------------------------------------------------------------
+
+    def finish(self) -> Run:
+        """End all faults, let the system recover, call the final operations and check every property.
+
+        Returns:
+            The run, to explain, draw or analyse.  Its trace costs a second execution.
+
+        Raises:
+            PropertyFailedError: a property is violated, and `check` is true.
+            ClusterError: a fault was still waiting for its `at`.
+        """
+        self._conclude()
+        return Run(self._finish(), self.scenario)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the schedule to a file for `killpoint replay` and `killpoint.load`, and return its path."""
+        save_script(Path(path), self._record or self.schedule, self.scenario)
+        return Path(path)
+
+    def close(self) -> None:
+        """Free the simulation without checking anything more."""
+        self._closed = True
+        self._session.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        """Finish the run.  If the block has failed, save the schedule and name it in a note on the exception instead."""
+        if self._closed:
+            return
+        try:
+            if error is None:
+                self._conclude()
+            elif is_failure(error) and self._saves and is_final_attempt():
+                error.add_note("\n".join(_commands(self._options.portable(self.save(script_path(self._options, self.scenario))))))
+        finally:
+            self.close()
+
+    def _conclude(self) -> None:
+        record = self._finish()
+        self._raise_if_violated()
+        unreached = [each for each in record.strikes if each.action in self._awaited and not each.struck]
+        for strike in unreached if self._check else ():
+            raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
+
+    def _finish(self) -> Record:
+        if self._record is None:
+            self._ensure_open()
+            self._closed = True
+            session = self._session
+            if not session.stopped:
+                session.end_faults_at(self._calm_at())
+            record = session.finish()
+            if self._infer_budget and session.scenario.liveness and record.failure is None:
+                # Liveness is owed only within the budget.  If the budget would have held nothing back, the run is the same under it.
+                with ignoring_breakpoints():
+                    safe = run(record.schedule.replace(budget="quorum-safe"), self.scenario)
+                record = record if any(strike.effect == "over-budget" for strike in safe.strikes) else safe
+            self._record = record
+            if self._saves:
+                for verdict in record.verdicts if record.status is Status.UNKNOWN else ():
+                    if verdict.status is Status.UNKNOWN:
+                        self._options.add_note("unknown", f"{verdict.name}: {verdict.reason.rstrip('.')}.")
+        return self._record
+
+    def _calm_at(self) -> float:
+        """Return the schedule's `calm_at`, which must cover the time that has passed since the last action."""
+        schedule = self._session.schedule
+        last = schedule.actions[-1].at if schedule.actions else 0.0
+        return max(schedule.calm_at, round(self.now + TICK, 6) if self.now + TICK > last + LINGER else 0.0)
+
+    # -- shared by all steps ----------------------------------------------------------------------
+
+    def _validate(self, action: Action) -> None:
+        for _field, _index, problem in strangers(Schedule("", 0, (action,)), self._kind):
+            raise ScenarioError(problem.removeprefix("action 0: "))
+
+    def _apply(self, *actions: Action) -> None:
+        self._ensure_open()
+        if not self._session.stopped:
+            with self._session.world.drive:
+                for action in actions:
+                    self._session.apply(action)
+        self._raise_if_violated()
+
+    def _ensure_open(self) -> None:
+        if self._closed:
+            raise ClusterError("this cluster's run is over; start a new Cluster")
+
+    def _raise_if_violated(self) -> None:
+        if not self._check or (self._record is None and not self._session.stopped):
+            return
+        record = self._finish()
+        if record.failure is not None:
+            path = self._options.portable(script_path(self._options, self.scenario))
+            if self._saves and is_final_attempt():
+                self.save(path)
+            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *_commands(path)]
+            raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
+
+
+def _reference(scenario: Any) -> str:
+    """Return `reference_to(scenario)`, which takes milliseconds and depends on the working folder."""
+    return _cached_reference(scenario, Path.cwd())
+
+
+@lru_cache(maxsize=32)
+def _cached_reference(scenario: type[Scenario], _folder: Path) -> str:
+    return reference_to(scenario)
+
+
+def _duration(seconds: float) -> float:
+    if not (isfinite(seconds) and seconds >= 0):
+        raise ValueError(f"{seconds!r} is not a duration: give virtual seconds from 0 up")
+    return seconds
+
+
+def _commands(path: Path) -> list[str]:
+    replay = f"killpoint replay {shlex.quote(str(path))}"
+    return [f"Replay:   {replay}", f"Look:     {replay} --html run.html"]

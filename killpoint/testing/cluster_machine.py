@@ -1,0 +1,226 @@
+"""`ClusterMachine`: a Hypothesis state machine whose rules are the steps of a `Cluster`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from random import Random
+from typing import Any
+
+from hypothesis import strategies as st
+from hypothesis.stateful import initialize, precondition, rule
+
+from ..explore.generate import crossings
+from ..explore.nemeses.context import fault_mix
+from ..explore.options import current
+from ..properties.history import Value
+from ..report.tally import Tally
+from ..sim import faults
+from ..sim.fault import ANY, Fault
+from ..sim.mix import FaultMix, drawn
+from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, unique
+from ..sim.schedule import Boundary, Noise
+from ..strategies import uniform_integers
+from .cluster import Cluster
+from .machine import BaseMachine
+
+__all__ = ["ClusterMachine"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, disk=2.0)
+"""The noise of a run that starts with `noisy=True`."""
+
+DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
+"""The seconds that `advance` draws.  Hypothesis shrinks towards the first."""
+
+_RESERVED = ("self", "wait", "target", "targets")
+"""An operation's argument with one of these names gets a trailing underscore in its rule."""
+
+_GENERATED = "killpoint_generated"
+
+
+class ClusterMachine(BaseMachine):
+    """A `RuleBasedStateMachine` over a simulated cluster.  Subclass it, set `scenario`, and add your own rules and invariants::
+
+        class StoreMachine(ClusterMachine):
+            scenario = Store
+
+            @invariant()
+            def at_most_one_primary(self):
+                assert len(self.cluster.find(role="primary")) <= 1
+
+        TestStore = StoreMachine.TestCase
+
+    The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
+    mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
+    not apply does nothing here, so that Hypothesis can delete any step while it shrinks.
+    """
+
+    _opening_rule = "start"
+
+    def __init_subclass__(cls) -> None:
+        """Add the rules that fit the scenario."""
+        super().__init_subclass__()
+        if hasattr(cls, "scenario"):
+            _install_rules(cls)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._stolen: list[str] = []
+
+    @classmethod
+    def expected(cls) -> Tally:
+        """Return an empty tally of everything that the test should exercise.
+
+        Raises:
+            ScenarioError: `--killpoint-nemesis` was given.
+        """
+        if current().nemesis is not None:
+            raise ScenarioError(f"--killpoint-nemesis cannot apply to {cls.__name__}, whose steps Hypothesis draws; deselect this test")
+        tally = super().expected()
+        tally.nemeses.clear()
+        for name in cls.scenario.operations():
+            if getattr(cls, f"call_{name}", True) is None and not cls.scenario.operations()[name].final:
+                tally.operations.pop(name, None)
+        return tally
+
+    def start(
+        self, budget: str = "quorum-safe", noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0
+    ) -> None:
+        """Start the cluster.  `variant` decides the random choices of hosts and of the noise."""
+        noise = NOISE if noisy else None
+        cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
+        self._open(cluster, simplest=not variant)
+
+    def advance(self, seconds: float) -> None:
+        """Let virtual time pass."""
+        self.cluster.advance(seconds)
+
+    def kill(self, host: str) -> None:
+        """Kill a host, given by name or role.  It stays down until `restart`."""
+        self.cluster.inject(faults.Kill(target=host))
+
+    def kill_at(self, host: str, point: str) -> None:
+        """Kill a host when it next reaches an injection point, and restart it at once."""
+        self.cluster.inject(faults.Kill(target=host, duration=0.01), Boundary(host, point))
+
+    def power_loss(self, host: str, keep: str = "none") -> None:
+        """Cut a host's power.  It stays down until `restart`."""
+        self.cluster.inject(faults.PowerLoss(target=host, keep=keep))
+
+    def restart(self, host: str) -> None:
+        """Restart a host that is down."""
+        self.cluster.inject(faults.Restart(target=host))
+
+    def pause(self, host: str) -> None:
+        """Pause a host until `resume`."""
+        self.cluster.inject(faults.Pause(target=host))
+
+    def resume(self, host: str) -> None:
+        """Resume a paused host."""
+        self.cluster.inject(faults.Resume(target=host))
+
+    def partition(self, host: str, shape: str = "isolate") -> None:
+        """Cut a host off until `heal`."""
+        self.cluster.inject(faults.Partition(target=host, shape=shape))
+
+    def heal(self) -> None:
+        """End all partitions."""
+        self.cluster.heal()
+
+    def compromise_key(self, key: str) -> None:
+        """Steal a key.  The theft goes unnoticed until `notice_theft`."""
+        self.cluster.inject(faults.CompromiseKey(issuer=key))
+        self._stolen += [] if key in self._stolen else [key]
+
+    def notice_theft(self, key: str) -> None:
+        """Notice that a key was stolen, so that the scenario can revoke it."""
+        self.cluster.inject(faults.NoticeTheft(issuer=key))
+        self._stolen = [other for other in self._stolen if other != key]
+
+    def inject(self, fault: Fault) -> None:
+        """Inject a fault of the scenario's mix that has no rule of its own.  It ends after its duration."""
+        self.cluster.inject(fault)
+
+
+def _install_rules(cls: type[ClusterMachine]) -> None:
+    """Turn the methods that fit the scenario into rules, leaving alone those that the user has overridden."""
+    rules = _standard_rules(cls)
+    inherited = [name for name in dir(cls) if getattr(getattr(cls, name, None), _GENERATED, False)]
+    for name in dict.fromkeys([*inherited, *rules]):
+        plain = vars(ClusterMachine).get(name)
+        if name in inherited or not hasattr(cls, name) or (plain is not None and getattr(cls, name) is plain):
+            if name in rules:
+                setattr(rules[name], _GENERATED, True)
+            setattr(cls, name, rules.get(name, plain))
+
+
+def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
+    scenario, base = cls.scenario, ClusterMachine
+    mix = fault_mix(scenario, cls.mutant)
+    kinds = set(mix.names())
+    hosts = st.sampled_from([*scenario.hosts, *scenario.roles])
+    budgets = st.sampled_from([cls.budget] if cls.budget else ["quorum-safe", "unlimited"])
+    settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in scenario.settings.items()})
+    rules = [
+        initialize(budget=budgets, noisy=st.booleans(), settings=settings, variant=uniform_integers())(base.start),
+        rule(seconds=st.sampled_from(DURATIONS))(base.advance),
+        *(_call_rule(spec) for spec in scenario.operations().values() if spec.weight > 0),
+    ]
+    if "kill" in kinds:
+        points = st.deferred(lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in crossings(scenario))]))))
+        rules += [rule(host=hosts)(base.kill), rule(host=st.just(ANY) | hosts, point=points)(base.kill_at)]
+    if "power-loss" in kinds:
+        rules.append(rule(host=hosts, keep=st.sampled_from(["none", "zeros", "prefix:1", "prefix:3", "subset:1"]))(base.power_loss))
+    if not kinds.isdisjoint(("kill", "power-loss")):
+        rules.append(_undo_rule(base.restart, "host", lambda state: state.cluster.down))
+    if "pause" in kinds:
+        rules += [rule(host=hosts)(base.pause), _undo_rule(base.resume, "host", lambda state: state.cluster.paused)]
+    if "partition" in kinds:
+        rules.append(rule(host=hosts, shape=st.sampled_from(_shapes(mix, cls)))(base.partition))
+        rules.append(precondition(lambda state: bool(state.cluster.cuts))(rule()(base.heal)))
+    if "compromise-key" in kinds:
+        rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
+        rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._stolen))
+    others = [kind for kind in mix if kind[0] not in ("kill", "power-loss", "pause", "partition", "compromise-key")]
+    if others:
+        choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
+        rules.append(rule(fault=choices.map(lambda choice: drawn(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
+    return {each.__name__: each for each in rules}
+
+
+def _shapes(mix: FaultMix, cls: type[ClusterMachine]) -> list[str]:
+    """Return the shapes of partition that the mix draws, the plainest first.  The system may not promise to survive others."""
+    samples = [drawn(kind, Random(number), cls.scenario.cast()) for kind in mix if kind[0] == "partition" for number in range(50)]
+    shapes = [getattr(sample, "shape", "isolate") for sample in samples]
+    return sorted(dict.fromkeys(shapes), key=lambda shape: (shape != "isolate", shape))
+
+
+def _undo_rule(method: Callable[..., None], argument: str, affected: Callable[[ClusterMachine], Sequence[str]]) -> Callable[..., Any]:
+    """Return a rule that ends a fault.  It is enabled while the fault affects any host or key, and picks among those."""
+    choices = st.runner().flatmap(lambda state: st.sampled_from(affected(state)))
+    return precondition(lambda state: bool(affected(state)))(rule(**{argument: choices})(method))  # type: ignore[call-overload, no-any-return]
+
+
+def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
+    """Return the rule `call_NAME`.  Without `wait` the operation overlaps the following steps."""
+    names = {f"{name}_" if name in _RESERVED else name: name for name, description in spec.arguments.items() if description is not unique}
+
+    def call(self: ClusterMachine, *, wait: bool = True, **arguments: Value) -> None:
+        pending = self.cluster._start(spec.name, None, {names.get(name, name): value for name, value in arguments.items()})
+        if wait:
+            with suppress(Failed, Unknown):  # the history has the outcome, and the properties check it
+                pending.wait()
+
+    call.__name__ = call.__qualname__ = f"call_{spec.name}"
+    strategies = {name: _as_strategy(spec.arguments[original]) for name, original in names.items()}
+    return rule(**strategies, wait=st.sampled_from([True, False]))(call)  # type: ignore[call-overload, no-any-return]
+
+
+def _as_strategy(description: object) -> st.SearchStrategy[Any]:
+    if isinstance(description, st.SearchStrategy):
+        return description
+    if isinstance(description, Sequence) and not isinstance(description, str):
+        return st.sampled_from(description)
+    raise ScenarioError(f"{description!r} does not say how to draw an argument: use a Hypothesis strategy, a list of values, or `unique`")

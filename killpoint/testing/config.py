@@ -1,0 +1,133 @@
+"""Combine pytest's options, a machine's attributes and Hypothesis's settings into the configuration of one test."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from hypothesis import HealthCheck, Phase, settings
+from hypothesis.database import ExampleDatabase
+
+from ..explore.options import DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, Options, as_seed
+from .errors import KillpointWarning
+
+if TYPE_CHECKING:
+    from .machine import BaseMachine
+
+__all__ = ["NO_SETTINGS", "Config", "configure"]
+
+NO_SETTINGS = settings(deadline=None, suppress_health_check=list(HealthCheck))
+"""The `TestCase.settings` of a machine to which the user has assigned none.  The active profile applies then."""
+
+# Hypothesis does not record which values the user has set, so a value counts as set if it differs from these defaults.
+_MAX_EXAMPLES, _STEP_COUNT, _DEADLINE = 100, 50, timedelta(milliseconds=200)
+
+
+@dataclass(frozen=True)
+class Config:
+    """How one test explores.
+
+    Attributes:
+        least: The number of schedules that it always runs.
+        most: The number up to which it continues while fewer than `seconds` of real time have passed.
+        database: Where Hypothesis's settings say that failures are stored.
+        reuses_database: False if a seed was given, because a seed must repeat a test exactly.
+    """
+
+    options: Options
+    name: str
+    settings: settings
+    seed: int
+    least: int
+    most: int
+    seconds: float
+    database: ExampleDatabase | None
+    reuses_database: bool
+
+    @property
+    def max_actions(self) -> int | None:
+        """The user's `stateful_step_count`, if there is one."""
+        return self.settings.stateful_step_count if self.settings.stateful_step_count != _STEP_COUNT else None
+
+    def has_phase(self, phase: Phase) -> bool:
+        """Return True if the settings enable the phase."""
+        return phase in self.settings.phases
+
+    def is_enough(self, schedules: int, seconds: float) -> bool:
+        """Return True if the test may stop after this many schedules and seconds of real time."""
+        return schedules >= self.most or (schedules >= self.least and seconds >= self.seconds)
+
+    def again(self, schedules: int) -> str:
+        """Return the pytest options that run the first `schedules` schedules again, however slow the machine is."""
+        count = self.options.examples or (schedules if schedules > self.least else None)
+        profile = f" --killpoint-profile={self.options.profile}" if self.options.profile_given else ""
+        return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
+
+
+def configure(kind: type[BaseMachine], assigned: settings, options: Options) -> Config:
+    """Return the configuration of a test, and warn about each setting that cannot apply to it."""
+    own = assigned is not NO_SETTINGS
+    chosen = assigned if own else settings()
+    name = options.test or f"Test{kind.scenario.__name__}"
+    for problem in _inapplicable(kind, chosen):
+        _warn(f"{name}: {problem}", own=own)
+
+    decorated = getattr(kind, "_hypothesis_internal_use_seed", None)  # set by @seed
+    if options.seed_source == "killpoint":
+        seed = options.seed
+    elif decorated is not None:
+        seed = decorated
+    else:
+        seed = 0 if chosen.derandomize and options.seed_source == "default" else options.seed
+    is_random = options.seed_source == "default" and decorated is None and not chosen.derandomize
+
+    count = _count(kind, chosen, options, own=own)
+    least, most = (PROFILES["default"], DEFAULT_MOST) if count is None else (count, count)
+    reuses = is_random and Phase.reuse in chosen.phases
+    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses)
+
+
+def _count(kind: type[BaseMachine], chosen: settings, options: Options, *, own: bool) -> int | None:
+    """Return the number of schedules that the user has asked for, or None for the default, which depends on the time."""
+    if options.examples is not None:
+        return options.examples
+    if own and not options.profile_given and (kind.examples is None or chosen.max_examples != _MAX_EXAMPLES):
+        return chosen.max_examples
+    if kind.examples is not None:
+        return kind.examples
+    if options.profile_given or options.profile != "default":
+        return None if options.profile == "default" else PROFILES[options.profile]
+    return chosen.max_examples if chosen.max_examples != _MAX_EXAMPLES or _has_own_profile() else None
+
+
+def _has_own_profile() -> bool:
+    name = getattr(settings, "get_current_profile_name", lambda: "default")()
+    return name.partition("-with-")[0] not in ("default", "ci")  # options such as --hypothesis-verbosity add "-with-..."
+
+
+def _inapplicable(kind: type[BaseMachine], chosen: settings) -> list[str]:
+    problems = []
+    if chosen.deadline not in (None, _DEADLINE):
+        problems.append("the setting `deadline` has no effect on a simulation; limit virtual time with @operation(timeout=...)")
+    if Phase.explain in chosen.phases and set(chosen.phases) != set(Phase) and Phase.shrink in chosen.phases and kind.is_stateful():
+        problems.append("Phase.explain has no effect, because it would trace the simulator; use killpoint.load(FILE).explain()")
+    if not kind.is_stateful():
+        if chosen.backend != "hypothesis":
+            problems.append("the setting `backend` has no effect, because nemeses draw the schedules; ClusterMachine supports it")
+        if getattr(kind, "_hypothesis_internal_use_reproduce_failure", None) is not None:
+            problems.append("@reproduce_failure has no effect, because nemeses draw the schedules; use --killpoint-replay=FILE")
+    return problems
+
+
+def _warn(message: str, *, own: bool) -> None:
+    try:
+        warnings.warn(message, KillpointWarning, stacklevel=2)
+    except KillpointWarning:
+        if own:
+            raise
+        # A profile is meant for all tests of a project, so it must not fail this one where warnings are errors.
+        with warnings.catch_warnings():
+            warnings.simplefilter("always")
+            warnings.warn(message, KillpointWarning, stacklevel=2)

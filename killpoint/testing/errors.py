@@ -1,0 +1,73 @@
+"""The exceptions with which a Killpoint test fails, and its warning."""
+
+from __future__ import annotations
+
+import unittest
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ..sim.record import Record
+    from ..sim.scenario import Scenario
+
+__all__ = [
+    "ClusterError",
+    "KillpointWarning",
+    "NeverHeldError",
+    "NotDeterministicError",
+    "NothingSucceededError",
+    "PropertyFailedError",
+    "is_failure",
+]
+
+
+class PropertyFailedError(AssertionError):
+    """A property of a scenario failed.  The message has the evidence, the schedule and the command that replays it.
+
+    Attributes:
+        path: The saved schedule.
+        replay: The command that replays it.
+        scenario: The scenario class.
+        record: The failing run.
+    """
+
+    def __init__(
+        self, lines: list[str], path: Path, replay: str, scenario: type[Scenario] | None = None, record: Record | None = None
+    ) -> None:
+        super().__init__("\n".join(lines))
+        self.path = path
+        self.replay = replay
+        self.scenario = scenario
+        self.record = record
+
+
+class NothingSucceededError(AssertionError):
+    """No operation succeeded in any run, so the properties were never put to the test."""
+
+
+class NotDeterministicError(AssertionError):
+    """Two runs of the same schedule differ.  The message has the first event that differs and its likely cause."""
+
+    in_its_own_words = True  # the pytest plugin shows the message without a traceback
+
+
+class NeverHeldError(AssertionError):
+    """A `host.sometimes` condition held in no run, and the test requires that each one does."""
+
+    in_its_own_words = True
+
+
+class ClusterError(AssertionError):
+    """A step of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
+
+
+class KillpointWarning(UserWarning):
+    """A Hypothesis setting cannot apply to a Killpoint test."""
+
+
+def is_failure(error: BaseException) -> bool:
+    """Return True if an exception fails a test, and does not skip, interrupt or discard it.  `pytest.fail` raises no `Exception`."""
+    kind = type(error)
+    if kind.__module__.startswith("hypothesis.") or isinstance(error, unittest.SkipTest):
+        return False
+    return isinstance(error, Exception) or kind.__name__ == "Failed"

@@ -1,0 +1,285 @@
+"""Hypothesis state machines over a `Cluster`: their common base, and the machine whose schedules come from nemeses."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections import deque
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, ClassVar
+
+import msgspec
+from hypothesis import currently_in_test_context, event, reject
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
+
+from ..explore.catalog import reference_to
+from ..explore.finding import expected
+from ..explore.generate import Generated, check_nemesis
+from ..explore.nemeses.base import NemesisLike
+from ..explore.options import current
+from ..report.tally import Tally
+from ..report.wording import counted
+from ..sim.record import Record
+from ..sim.scenario import Scenario, ScenarioError
+from ..sim.schedule import Action, Schedule
+from ..sim.validation import validated
+from ..strategies import GeneratedSchedules
+from .case import MachineTestCase
+from .cluster import Cluster
+from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError, is_failure
+from .progress import events_of
+from .stateful import MachineRun, UnshrunkFailure
+
+__all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+
+class BaseMachine(RuleBasedStateMachine):
+    """A state machine in which each example is one run of a `Cluster`.
+
+    Attributes:
+        scenario: The scenario class.
+        mutant: The name of a planted bug.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
+        examples: The number of schedules, instead of the profile's.
+        require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
+        tally: The counts of the latest test.
+        failing: The unshrunk failing run of the latest test, if Killpoint's shrinker took it.
+    """
+
+    scenario: ClassVar[type[Scenario]]
+    mutant: ClassVar[str | None] = None
+    budget: ClassVar[str | None] = None
+    examples: ClassVar[int | None] = None
+    require_sometimes: ClassVar[bool] = False
+    reference: ClassVar[str]
+    tally: ClassVar[Tally]
+    failing: ClassVar[Record | None] = None
+    shrinks_schedules: ClassVar[bool] = False
+    """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
+    _opening_rule: ClassVar[str]
+    _machine_run: ClassVar[MachineRun | None] = None
+
+    def __init_subclass__(cls) -> None:
+        """Check the class's attributes, and give it a `TestCase` of its own.
+
+        Raises:
+            ScenarioError: the scenario is malformed, or has no such mutant or budget.
+        """
+        super().__init_subclass__()
+        if cls.__module__.startswith(f"{__package__}."):
+            return
+        if cls.teardown is not BaseMachine.teardown and not hasattr(cls.teardown, "finishes_run"):
+            cls.teardown = _then_finish(cls.teardown)  # type: ignore[method-assign, assignment]
+        case = type(f"Test{cls.__name__}", (MachineTestCase,), {"killpoint_machine": cls, "__module__": cls.__module__})
+        cls.TestCase = case  # type: ignore[assignment]  # replaces Hypothesis's descriptor
+        if not hasattr(cls, "scenario"):  # a base for other machines
+            return
+        if not (isinstance(cls.scenario, type) and issubclass(cls.scenario, Scenario)):
+            raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
+        if cls.budget not in (None, "quorum-safe", "unlimited"):
+            raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
+        problem = validated(cls.scenario.mutant(cls.mutant))
+        if problem is not None:
+            raise ScenarioError(problem)
+        cls.reference = reference_to(cls.scenario)
+        cls.tally = Tally()
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._cluster: Cluster | None = None
+        self._finished = False
+        self._nemeses: tuple[str, ...] = ()
+        self._outer_error = sys.exception()
+        # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
+        rules = self._initialize_rules_to_run
+        self._later_rules = [each for each in rules if each.function.__name__ != self._opening_rule]
+        rules[:] = [each for each in rules if each.function.__name__ == self._opening_rule]
+
+    @property
+    def cluster(self) -> Cluster:
+        """The cluster of this run.  It exists from the first `@initialize` rule on."""
+        if self._cluster is None:
+            raise ScenarioError(f"the cluster starts in {self._opening_rule}(): use it in rules or in an @initialize rule, not in __init__")
+        return self._cluster
+
+    @classmethod
+    def is_stateful(cls) -> bool:
+        """Return True if the test needs Hypothesis's engine."""
+        return True
+
+    @classmethod
+    def chosen_nemesis(cls) -> str | NemesisLike | None:
+        """Return the nemesis that replaces the scenario's, if any."""
+        return None
+
+    @classmethod
+    def expected(cls) -> Tally:
+        """Return an empty tally of everything that the test should exercise."""
+        return expected(cls.scenario, cls.mutant, cls.chosen_nemesis())
+
+    def teardown(self) -> None:
+        """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
+        self._finish_run()
+
+    def _open(self, cluster: Cluster, *, simplest: bool) -> None:
+        cluster._hand_over()
+        self._cluster = cluster
+        self._initialize_rules_to_run += self._later_rules
+        # Hypothesis starts every batch with its simplest example.
+        if simplest and self._machine_run is not None and self._machine_run.batch:
+            reject()
+
+    def _complete_steps(self) -> None:
+        """Run the steps that are left when Hypothesis ends the example."""
+
+    def _finish_run(self) -> None:
+        cluster = self._cluster
+        if cluster is None or self._finished:
+            return
+        self._finished = True
+        error = None if sys.exception() is self._outer_error else sys.exception()
+        try:
+            if error is None:
+                self._complete_steps()
+                cluster._conclude()
+        except BaseException as raised:
+            error = raised
+            raise
+        finally:
+            run = cluster._record or cluster.schedule
+            cluster.close()
+            self._note_run(run, error)
+
+    def _note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
+        """Count the run and remember it if it failed."""
+        state = self._machine_run
+        if isinstance(run, Record):
+            run = msgspec.structs.replace(run, nemeses=self._nemeses)
+            for name in events_of(run) if currently_in_test_context() else ():
+                event(name)
+        if state is None or (error is not None and not is_failure(error)):
+            return
+        if state.progress is not None and state.failing is None and isinstance(run, Record):
+            state.progress.add(run)
+        if error is not None:
+            first, state.failing = state.failing is None, run
+            if first and state.shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
+                raise UnshrunkFailure(run)
+
+
+def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], None]:
+    """Wrap a `teardown` method.  One that forgot to call its base would otherwise skip the final checks and pass."""
+
+    @wraps(teardown)
+    def wrapped(self: BaseMachine) -> None:
+        try:
+            teardown(self)
+        finally:
+            self._finish_run()
+
+    wrapped.finishes_run = True  # type: ignore[attr-defined]
+    return wrapped
+
+
+class _Drawn:
+    """A generated schedule that prints in one line among the steps.  The failure report lists its actions."""
+
+    def __init__(self, generated: Generated, *, simplest: bool) -> None:
+        self.generated = generated
+        self.simplest = simplest
+
+    def __repr__(self) -> str:
+        return f"<{counted(len(self.generated.schedule.actions), 'action')} from {', '.join(self.generated.nemeses)}>"
+
+
+def _draw_schedule(state: ScenarioMachine) -> st.SearchStrategy[_Drawn]:
+    return GeneratedSchedules(state.scenario, state.mutant, state.budget, state.chosen_nemesis(), _Drawn)
+
+
+class ScenarioMachine(BaseMachine):
+    """The base of the classes that `machine` returns.  Nemeses draw each schedule, as in `killpoint explore`.
+
+    A subclass may add rules and invariants that use `self.cluster`.  Its rules run between the actions of the schedule, and its invariants
+    after each action and each rule.
+    """
+
+    nemesis: ClassVar[str | NemesisLike | None] = None
+    shrinks_schedules = True
+    _opening_rule = "begin"
+
+    @classmethod
+    def is_stateful(cls) -> bool:
+        """Return True if a subclass or a mixin defines any method, such as a rule or an invariant."""
+        own = [base for base in cls.__mro__ if base not in ScenarioMachine.__mro__]
+        return any(inspect.isfunction(member) and name != "nemesis" for base in own for name, member in vars(base).items())
+
+    @classmethod
+    def chosen_nemesis(cls) -> str | NemesisLike | None:
+        """Return the nemesis of `--killpoint-nemesis`, or else the machine's."""
+        return current().nemesis or cls.nemesis
+
+    @classmethod
+    def expected(cls) -> Tally:
+        """Return an empty tally of everything that the test should exercise.
+
+        Raises:
+            ScenarioError: a chosen nemesis does not exist or does not apply.
+        """
+        nemesis = cls.chosen_nemesis()
+        check_nemesis(cls.scenario, nemesis if isinstance(nemesis, str) else None, mutant=cls.mutant)
+        return super().expected()
+
+    @initialize(schedule=st.runner().flatmap(_draw_schedule))  # type: ignore[untyped-decorator, unused-ignore]
+    def begin(self, schedule: _Drawn) -> None:
+        """Start the cluster under a generated schedule."""
+        drawn, self._nemeses = schedule.generated
+        self._actions: deque[Action] = deque(drawn.actions)
+        self._delay = 0.0
+        self._open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
+        self.cluster._reserve_unique(*drawn.actions)
+
+    @rule()  # type: ignore[untyped-decorator, unused-ignore]
+    def act(self) -> None:
+        """Apply the next action of the schedule.  Time that the user's rules have taken delays the rest of the schedule."""
+        if self._actions:
+            action = self._actions.popleft()
+            self._delay = max(self._delay, self.cluster.now - action.at)
+            self.cluster._apply(msgspec.structs.replace(action, at=max(round(action.at + self._delay, 6), self.cluster.now)))
+
+    def _complete_steps(self) -> None:
+        while self._actions:
+            self.act()
+            for invariant in self.invariants:
+                if all(precondition(self) for precondition in invariant.preconditions):
+                    invariant.function(self)
+
+
+def machine(
+    scenario: type[Scenario],
+    *,
+    mutant: str | None = None,
+    budget: str | None = None,
+    examples: int | None = None,
+    nemesis: str | NemesisLike | None = None,
+    require_sometimes: bool = False,
+) -> type[ScenarioMachine]:
+    """Return a state machine that explores a scenario.  `TestX = machine(X).TestCase` makes it a test.
+
+    Args:
+        scenario: The scenario class.
+        mutant: The name of a planted bug.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one by default.
+        examples: The number of schedules, instead of the profile's.
+        nemesis: A nemesis, or names separated by commas, instead of the scenario's.
+        require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
+
+    Raises:
+        ScenarioError: the scenario is malformed, or has no such mutant or budget.
+    """
+    body = {"scenario": scenario, "mutant": mutant, "budget": budget, "examples": examples, "nemesis": nemesis}
+    body |= {"require_sometimes": require_sometimes, "__module__": getattr(scenario, "__module__", "__main__")}
+    return type(f"{getattr(scenario, '__name__', '')}Machine", (ScenarioMachine,), body)

@@ -1,0 +1,54 @@
+"""Explore a scenario with the numbered schedules of `killpoint explore`.
+
+A machine without rules or invariants of its own leaves Hypothesis nothing to choose.  Running the campaign loop directly makes every
+example a distinct run, at the cost that it has on the command line, and a seed means the same schedules in both places.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from hypothesis import Verbosity
+
+from ..explore.campaign import search
+from ..report.wording import counted
+from ..sim.record import Record
+from .progress import Progress, events_of
+
+if TYPE_CHECKING:
+    from .machine import BaseMachine
+
+__all__ = ["explore_numbered"]
+
+
+def explore_numbered(kind: type[BaseMachine], progress: Progress) -> Record | None:
+    """Run schedules until the configuration is satisfied.  Return the first failing run, or None."""
+    config = progress.config
+    previous = time.perf_counter()
+
+    def count(number: int, record: Record) -> None:
+        nonlocal previous
+        progress.add(record)
+        if config.options.statistics:
+            runtime, previous = time.perf_counter() - previous, time.perf_counter()
+            failed = record.failure is not None
+            case = {"status": "interesting" if failed else "valid", "runtime": runtime, "drawtime": 0.0, "events": [*events_of(record)]}
+            phase = {"test-cases": [case], "duration-seconds": runtime, "distinct-failures": int(failed)}
+            progress.add_statistics({"generate-phase": phase})
+        if config.settings.verbosity >= Verbosity.verbose:
+            size = counted(len(record.schedule.actions), "action")
+            print(f"Schedule {number}: {size} from {', '.join(record.nemeses)}: {record.status.value}")  # noqa: T201  # as Hypothesis does
+
+    return search(
+        kind.scenario,
+        seed=config.seed,
+        examples=config.most,
+        mutant=kind.mutant,
+        budget=kind.budget,
+        nemesis=kind.chosen_nemesis(),
+        max_actions=config.max_actions,
+        reference=kind.reference,
+        each=count,
+        stop=lambda: config.is_enough(progress.tally.schedules, progress.seconds),
+    )

@@ -1,0 +1,108 @@
+"""Count the runs of one test, and turn the counts into its summary and its Hypothesis statistics."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from hypothesis.statistics import describe_statistics
+
+from ..explore.novelty import Novelty
+from ..report.tally import Tally
+from ..report.wording import counted
+from ..sim.record import Record
+from .config import Config
+
+__all__ = ["Progress", "events_of"]
+
+
+def events_of(record: Record) -> Iterator[str]:
+    """Yield the Hypothesis events of a run: its nemeses, the kinds of fault that took effect, and the conditions that held."""
+    yield from (f"nemesis: {name}" for name in record.nemeses)
+    yield from (f"fault: {kind}" for kind in dict.fromkeys(strike.fault for strike in record.strikes if strike.struck))
+    yield from (f"sometimes: {name}" for name, held in record.statistics.conditions.items() if held)
+
+
+class Progress:
+    """The runs of one test so far.  `tally` starts with the faults, operations and conditions that the scenario declares."""
+
+    def __init__(self, config: Config, tally: Tally) -> None:
+        self.config = config
+        self.tally = tally
+        self.statistics: dict[str, Any] = {}
+        """In the format of Hypothesis's engine."""
+        self.batch_end = 0
+        """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
+        self._novelty = Novelty()
+        self._digests: set[str] = set()
+        self._started = time.monotonic()
+
+    @property
+    def seconds(self) -> float:
+        """The real time since the test began to explore."""
+        return time.monotonic() - self._started
+
+    @property
+    def again(self) -> str:
+        """The pytest options that repeat the test up to its latest schedule."""
+        return self.config.again(max(self.tally.schedules, self.batch_end))
+
+    def add(self, record: Record) -> None:
+        """Count a finished run."""
+        alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
+        alone.add(record)
+        self._novelty.add(alone)
+        self.tally.merge(alone)
+        self._digests.add(record.digest)
+
+    def add_statistics(self, more: dict[str, Any]) -> None:
+        """Merge the statistics of a batch of examples into those of the earlier batches."""
+        for key, value in more.items():
+            known = self.statistics.setdefault(key, value)
+            if known is value:
+                continue
+            if key.endswith("-phase"):
+                known["test-cases"] += value["test-cases"]
+                known["duration-seconds"] += value["duration-seconds"]
+                known["distinct-failures"] = value["distinct-failures"]
+            elif key == "targets":
+                known.update({label: max(score, known.get(label, score)) for label, score in value.items()})
+
+    def write_notes(self, *, failed: bool) -> None:
+        """Leave the summary where the pytest plugin finds it."""
+        tally, options = self.tally, self.config.options
+        injected = sum(number for phases in tally.struck.values() for number in phases.values())
+        repeats = tally.schedules - len(self._digests)
+        undecided = sum(counts.get("unknown", 0) for counts in tally.properties.values())
+        parts = [
+            counted(tally.schedules, "schedule") + (f" ({counted(repeats, 'repeat')})" if repeats else ""),
+            f"{tally.virtual_seconds:,.0f} virtual seconds",
+            f"{counted(injected, 'fault')} struck",
+            *([f"{counted(undecided, 'verdict')} unknown"] if undecided and not failed else []),
+        ]
+        notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join(tally.warnings)}
+        if not failed:
+            notes["novelty"] = self._novelty_line()
+        if undecided and not failed:
+            notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())
+        if options.statistics:
+            stopped = {"nodeid": options.node, "stopped-because": self._stop_reason(failed=failed)}
+            notes["statistics"] = describe_statistics(self.statistics | stopped)  # type: ignore[arg-type, unused-ignore]
+        options.notes.update({key: text for key, text in notes.items() if text})
+
+    def _novelty_line(self) -> str:
+        later, fresh = self._novelty.lately
+        if later < 2:
+            return "too few schedules to tell whether more would meet new situations"
+        if not fresh:
+            return f"no new situations in the last {later:,} schedules"
+        return f"still meeting new situations: {fresh:,} of the last {later:,} schedules did, so more schedules may find more"
+
+    def _stop_reason(self, *, failed: bool) -> str:
+        config = self.config
+        if failed:
+            return "a failure was found"
+        if self.tally.schedules >= config.most:
+            return f"settings.max_examples={config.most}"
+        return f"{config.seconds:g} seconds had passed" if self.seconds >= config.seconds else "nothing left to do"

@@ -1,0 +1,46 @@
+"""Save the schedules of failed `Cluster` scripts."""
+
+from __future__ import annotations
+
+import re
+import sys
+from binascii import crc32
+from collections.abc import Mapping
+from pathlib import Path
+
+from ..explore.finding import encode_run
+from ..explore.options import Options
+from ..properties.output import write_whole
+from ..sim import codec
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
+
+__all__ = ["is_final_attempt", "save_script", "script_path"]
+
+
+def script_path(options: Options, scenario: type[Scenario]) -> Path:
+    """Return the file for the current test's schedule.  Each failure of a test replaces the previous one.
+
+    It is in a subfolder, because the tests that explore the same scenario replay the files in `.killpoint/` itself.
+    """
+    name = re.sub(r"[^A-Za-z0-9_.-]+", "-", options.test or scenario.label()).strip(".-")[:100] or "script"
+    suffix = f"-{crc32(options.node.encode()):08x}" if options.node else ""
+    return options.folder / "scripts" / f"{name}{suffix}.json"
+
+
+def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], notes: Mapping[str, str] | None = None) -> None:
+    """Write a finished run, or the schedule of an unfinished one, atomically."""
+    if isinstance(run, Record):
+        write_whole(path, [encode_run(run, scenario, notes or {}).encode()])
+    else:
+        codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes=notes or {})
+
+
+def is_final_attempt() -> bool:
+    """Return False while Hypothesis is searching or shrinking.  Only the example that it reports is worth a file."""
+    if "hypothesis" not in sys.modules:
+        return True
+    from hypothesis.control import current_build_context, currently_in_test_context  # noqa: PLC0415  # slow, and optional here
+
+    return not currently_in_test_context() or current_build_context().is_final

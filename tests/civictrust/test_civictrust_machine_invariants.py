@@ -1,0 +1,33 @@
+"""CivicTrust holds under `ClusterMachine`, which finds a planted bug with each of kills, partitions and key compromise."""
+
+import pytest
+from civictrust_machine import CivicTrustMachine
+from hypothesis import Phase, settings
+
+from killpoint import PropertyFailedError
+from killpoint.explore.options import Options, use
+
+
+class Correct(CivicTrustMachine):
+    examples = 25
+
+
+TestCivicTrustMachineInvariants = Correct.TestCase
+
+FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject")
+
+
+@pytest.mark.parametrize(
+    ("rule", "mutant", "violated"),
+    [
+        ("kill", "copies-not-fetched", "CopiesEverywhere"),
+        ("partition", "minority-for-ever", "WorksAgain"),
+        ("compromise_key", "revocation-off-by-one", "RevocationHolds"),
+    ],
+)
+def test_each_kind_of_fault_finds_a_planted_bug_by_itself(rule, mutant, violated, tmp_path):
+    planted = type("Planted", (CivicTrustMachine,), {"mutant": mutant} | {name: None for name in FAULT_RULES if name != rule})
+    planted.TestCase.settings = settings(max_examples=150, phases=[Phase.generate], database=None)
+    with use(Options(seed=1, folder=tmp_path)), pytest.raises(PropertyFailedError, match=f"^{violated} fails") as caught:
+        planted.TestCase("runTest").runTest()
+    assert f"state.{rule}(" in str(caught.value)

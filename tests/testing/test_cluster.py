@@ -1,0 +1,169 @@
+"""`Cluster` scripts do what they say, fail when a property does, and replay as the identical run."""
+
+import re
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+
+import pytest
+from small_systems import NODES, Correct, StaleReads, Stuck
+
+import killpoint
+from killpoint import Cluster, ClusterError, Failed, Noise, PropertyFailedError, Unknown, faults
+from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.scenario import ScenarioError
+
+
+def test_calls_return_results_and_raise_what_the_client_saw():
+    with Cluster(Correct) as cluster:
+        cluster.call("write", 5)
+        assert cluster.call("read", client="c2") == 5
+        assert cluster.start("write").arguments == {"value": 6}
+        with pytest.raises(Failed, match="negative"):
+            cluster.call("write", value=-1)
+        cluster.kill("primary")
+        with pytest.raises(Unknown, match="timed out"):
+            cluster.call("read")
+        assert (cluster.down, cluster.find(role="backup")) == (("n1",), ("n2", "n3"))
+        cluster.restart()
+        assert cluster.call("read") == 6
+        assert [operation.outcome.value for operation in cluster.history.operations] == ["ok", "ok", "ok", "fail", "info", "ok"]
+
+
+def test_a_started_call_overlaps_a_pause_and_ends_after_the_resume():
+    with Cluster(Correct) as cluster:
+        cluster.pause("n1")
+        write = cluster.start("write", 1)
+        cluster.advance(0.5)
+        assert (write.done, cluster.paused, cluster.now) == (False, ("n1",), 0.5)
+        cluster.resume("n1")
+        cluster.run_until(lambda: write.done)
+        assert cluster.now < 0.51
+
+
+def test_heal_ends_partitions_of_every_kind():
+    with Cluster(Correct) as cluster:
+        cluster.partition("n1", "n2")
+        assert set(cluster.cuts) == {("n1", "n3"), ("n2", "n3"), ("n3", "n1"), ("n3", "n2")}
+        cluster.inject(faults.Swizzle(targets=NODES, duration=9.0))
+        cluster.inject(faults.Flap(target="n2", duration=9.0))
+        cluster.advance(0.25)
+        cluster.heal()
+        assert cluster.cuts == ()
+        cluster.advance(1.0)
+        assert cluster.cuts == ()
+
+
+def test_a_restart_ends_the_kill_so_that_it_does_not_undo_a_later_one():
+    with Cluster(Correct) as cluster:
+        cluster.inject(faults.Kill(target="n1", duration=1.0))
+        cluster.restart("n1")
+        cluster.kill("n1")
+        cluster.advance(2.0)
+        assert cluster.down == ("n1",)
+
+
+def test_a_kill_waits_for_its_kill_point_and_fails_the_script_if_that_never_comes():
+    with Cluster(Correct) as cluster:
+        cluster.kill("n1", at="before-store")
+        assert cluster.call("read") is None
+        with pytest.raises(Unknown):
+            cluster.call("write", 1)
+        assert cluster.down == ("n1",)
+    with pytest.raises(ClusterError, match="never struck"), Cluster(Correct) as cluster:
+        cluster.kill("n2", at="before-store")
+
+
+def test_the_step_that_violates_a_property_raises_and_saves_the_schedule():
+    cluster = Cluster(StaleReads)
+    cluster.partition("n3")
+    cluster.call("write", 1)
+    with pytest.raises(PropertyFailedError, match=r"Linearizable\(Register\) fails") as caught:
+        cluster.call("read", "n3")
+    replayed = killpoint.load(caught.value.path)
+    assert (replayed.comparison, replayed.identical) == ("same failure", True)
+    with pytest.raises(ClusterError, match="run is over"):
+        cluster.advance(1.0)
+
+
+def test_without_check_the_failing_run_is_returned():
+    cluster = Cluster(StaleReads, check=False)
+    cluster.partition("n3")
+    cluster.call("write", 1)
+    assert cluster.call("read", "n3") is None
+    cluster.kill("n1")
+    assert cluster.finish().failure.name == "Linearizable(Register)"
+    assert not Path(".killpoint").exists()
+
+
+def test_a_failed_assertion_names_a_saved_schedule():
+    with pytest.raises(AssertionError, match="assert") as caught, Cluster(Correct) as cluster:
+        assert cluster.call("read") == 1
+    (path,) = re.findall(r"Replay: +killpoint replay (\S+)", caught.value.__notes__[0])
+    assert [row["function"] for row in killpoint.load(path).operations] == ["read"]
+
+
+@pytest.mark.parametrize(("killed", "budget", "checked"), [("n1", None, True), ("all", None, False), ("n1", "unlimited", False)])
+def test_liveness_is_checked_if_the_script_stayed_within_the_budget(killed, budget, checked):
+    cluster = Cluster(Stuck, budget=budget, check=False)
+    cluster.kill(killed)
+    assert bool(cluster.finish().failure is not None) is checked
+
+
+@pytest.mark.parametrize(
+    ("step", "error", "complaint"),
+    [
+        (lambda cluster: cluster.kill("n9"), ScenarioError, "no host or role 'n9'"),
+        (lambda cluster: cluster.partition("n1", "n9"), ScenarioError, "no host 'n9'"),
+        (lambda cluster: cluster.call("wirte", 1), ScenarioError, "no operation 'wirte'"),
+        (lambda cluster: cluster.call("write", 1, 2), ScenarioError, "takes value, each at most once"),
+        (lambda cluster: cluster.call("read", key=1), ScenarioError, "takes no arguments, not key"),
+        (lambda cluster: cluster.compromise_key("root"), ScenarioError, "no key 'root'"),
+        (lambda cluster: cluster.kill("primary"), ClusterError, "kill primary did nothing in .* no host is primary"),
+        (lambda cluster: cluster.restart("n1"), ClusterError, "restart n1 did nothing"),
+        (lambda cluster: cluster.kill("all"), ClusterError, "over budget"),
+        (lambda cluster: cluster.run_until(lambda: False, within=2), ClusterError, "still false after 2 virtual seconds"),
+        (lambda cluster: (cluster.kill("c1"), cluster.call("read", client="c1")), ClusterError, "c1 stayed busy, down or paused"),
+        (lambda cluster: cluster.advance(-1), ValueError, "not a duration"),
+    ],
+)
+def test_a_step_that_cannot_happen_is_an_error(step, error, complaint):
+    with Cluster(Correct, budget="quorum-safe") as cluster, pytest.raises(error, match=complaint):
+        step(cluster)
+
+
+def test_an_unknown_setting_is_refused():
+    with pytest.raises(ScenarioError, match="no setting 'batch'"):
+        Cluster(Correct, settings={"batch": 1})
+
+
+def test_a_stolen_key_is_revoked_once_the_theft_is_noticed():
+    with Cluster(CivicTrust) as cluster:
+        cluster.run_until(lambda: cluster.find(role="leader"))
+        cluster.compromise_key("court")
+        cluster.advance(1.0)
+        assert cluster.call("issue", issuer="court") > 0
+        cluster.notice_theft("court")
+        with pytest.raises(ClusterError, match="did nothing"):
+            cluster.notice_theft("court")
+        cluster.advance(1.0)
+        assert any(event.host == "operator" and event.kind == "send" and event.time < 3.0 for event in cluster.finish().trace)
+
+
+@pytest.mark.parametrize("seed", range(25))
+def test_any_script_replays_as_the_identical_run(seed):
+    random = Random(seed)
+    cluster = Cluster(Correct, seed=seed, noise=random.choice([None, Noise(latency=1.0, loss=0.1, duplicate=0.1, disk=1.0)]), check=False)
+    steps = [
+        lambda: cluster.call("write"),
+        lambda: cluster.start("read"),
+        lambda: cluster.advance(random.choice([0.001, 0.002, 1 / 3, 1.0, 2.5])),
+        lambda: cluster.run_until(lambda before=len(cluster.history): len(cluster.history) > before, within=0.5),  # noqa: B008
+        *(lambda step=step: step(random.choice(NODES)) for step in (cluster.kill, cluster.pause, cluster.partition)),
+        *(cluster.restart, cluster.resume, cluster.heal),
+    ]
+    for _ in range(random.randrange(30)):
+        with suppress(ClusterError, Unknown):
+            random.choice(steps)()
+    live = cluster._finish()
+    assert killpoint.load(cluster.save("script.json")).digest == live.digest
