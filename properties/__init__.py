@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from .locks import FencedMutex, OwnedMutex, ReentrantMutex
     from .recovery import Durable, Progress, Terminal
     from .registers import CasRegister, MultiRegister, Register
+    from .revocation import RevocationEnforced
     from .selectors import Selector
     from .sets import GrowSet, Set
     from .specification import Call, Refusal, Specification, SpecificationError
@@ -96,6 +97,7 @@ __all__ = [
     "ReentrantMutex",
     "Refusal",
     "Register",
+    "RevocationEnforced",
     "Selector",
     "SequentialInserts",
     "Set",
@@ -129,6 +131,7 @@ _HOMES = {
     "locks": ("FencedMutex", "OwnedMutex", "ReentrantMutex"),
     "recovery": ("Durable", "Progress", "Terminal"),
     "registers": ("CasRegister", "MultiRegister", "Register"),
+    "revocation": ("RevocationEnforced",),
     "selectors": ("Selector",),
     "sets": ("GrowSet", "Set"),
     "specification": ("Call", "Refusal", "Specification", "SpecificationError"),

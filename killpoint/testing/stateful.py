@@ -17,6 +17,7 @@ import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.errors import DidNotReproduce
 from hypothesis.internal.conjecture import engine
+from hypothesis.reporting import with_reporter
 from hypothesis.stateful import run_state_machine_as_test
 from hypothesis.statistics import collector
 
@@ -107,13 +108,18 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
     if version != hypothesis.__version__:
         return f"they were saved with Hypothesis {version}, and this is {hypothesis.__version__}"
     state = MachineRun()
+    printed: list[str] = []
     try:
-        failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, blob.encode()))
+        with with_reporter(printed.append):  # here Hypothesis prints the steps instead of adding them to the exception
+            failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, blob.encode()))
     except DidNotReproduce as error:
         return None if "completed successfully" in str(error) else "the machine's rules have changed"
     except hypothesis.errors.InvalidArgument as error:
         return f"Hypothesis cannot read them: {error}"
-    return None if failure is None else StepsFailure(failure.error, failure.run, steps)
+    if failure is None:
+        return None
+    failure.error.add_note("\n".join(printed))
+    return StepsFailure(failure.error, failure.run, steps)
 
 
 def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:

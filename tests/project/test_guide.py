@@ -34,7 +34,7 @@ def blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.DOTALL | re.MULTILINE)
 
 
-EXAMPLE, BUG, FIX, SERVICE, OUTAGE, GROWS, FIFO, JOBS, _TEST, PLANTED = blocks("python")
+EXAMPLE, BUG, FIX, SERVICE, OUTAGE, GROWS, FIFO, JOBS, PLANTED = blocks("python")
 HISTORY, SCHEDULE = sorted(blocks("json"), key=lambda block: "killpoint.schedule" in block)
 
 

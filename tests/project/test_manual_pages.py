@@ -1,0 +1,65 @@
+"""The examples of the pages on pytest, nemeses and key compromise work when they are pasted into an empty folder."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+from project_files import ROOT
+
+
+def blocks(page, language):
+    return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
+
+
+@pytest.fixture
+def paste(tmp_path):
+    """Write each Python block that starts with a file name, after replacing `old` with `new`."""
+
+    def write(page, old="", new=""):
+        for block in blocks(page, "python"):
+            if named := re.match(r"# (\w+\.py)\n", block):
+                (tmp_path / named[1]).write_text(block.replace(old, new), encoding="utf-8")
+
+    return write
+
+
+@pytest.fixture
+def shell(tmp_path):
+    def run(line):
+        environment = {name: value for name, value in os.environ.items() if name != "PYTEST_ADDOPTS"}
+        command = [sys.executable, "-m", *shlex.split(line)]
+        return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+
+    return run
+
+
+def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
+    page = "docs/key-compromise.md"
+    paste(page)
+    command, *shown = blocks(page, "console")[0].splitlines()
+    found = shell(command.removeprefix("$ "))
+    assert found.returncode == 1
+    assert [line for line in shown if not line.startswith(("Shrunk", "...")) and line not in found.stdout] == []
+    paste(page, *blocks(page, "py"))
+    fixed = shell("pytest --killpoint-seed=1 --killpoint-examples=60")
+    assert fixed.returncode == 0, fixed.stdout
+    assert "unknown" not in fixed.stdout
+
+
+def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
+    paste("docs/guide.md", *blocks("docs/guide.md", "python")[1:3])
+    paste("docs/pytest.md")
+    done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1 --ignore=test_kv_invariants.py")
+    assert done.returncode == 0, done.stdout
+    assert " 5 passed" in done.stdout
+
+
+def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
+    paste("README.md")
+    paste("docs/nemeses.md")
+    found = shell(blocks("docs/nemeses.md", "console")[1])
+    assert found.returncode == 1, found.stderr
+    assert re.search(r"isolate-then-read \d", found.stdout)
