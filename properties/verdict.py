@@ -19,7 +19,8 @@ import msgspec
 
 from .history import EVENTS, Event, History, Observe, typed
 
-__all__ = ["SAID", "Evidence", "Monitor", "Periodic", "Property", "Status", "Verdict", "kinds_of", "observations_of", "verdict_of"]
+__all__ = ["SAID", "Evidence", "FailedVerdict", "Monitor", "Periodic", "Property", "Status", "Verdict"]
+__all__ += ["kinds_of", "observations_of", "verdict_of"]
 
 
 class Status(StrEnum):
@@ -75,6 +76,31 @@ class Verdict(msgspec.Struct, frozen=True):
     def signature(self) -> tuple[str, str]:
         """What must stay the same while a failure is shrunk: the property and the kind of evidence."""
         return self.name, self.evidence.kind if self.evidence else ""
+
+
+class FailedVerdict(Verdict, frozen=True):
+    """The invalid verdict that `record.failure` returns.  It equals the plain verdict, and it is true.
+
+    `record.failure` is None for a run without a violation, so its truth value answers "did the run fail?".  A plain verdict has no truth
+    value, because `assert verdict` would read as "the property holds".
+    """
+
+    @classmethod
+    def of(cls, verdict: Verdict) -> FailedVerdict:
+        """Copy an invalid verdict."""
+        return cls(*msgspec.structs.astuple(verdict))
+
+    def __bool__(self) -> bool:
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Verdict) and msgspec.structs.astuple(self) == msgspec.structs.astuple(other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(Verdict(*msgspec.structs.astuple(self)))
 
 
 class Monitor(Protocol):

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 import msgspec
 
 from ..properties.history import History, Value
-from ..properties.verdict import Status, Verdict
+from ..properties.verdict import FailedVerdict, Status, Verdict
 from .schedule import Override, Schedule
 from .trace import TraceEvent
 
@@ -26,6 +26,9 @@ class Strike(msgspec.Struct, frozen=True):
 
     `effect` is `struck`, or why it did nothing: `nothing` (it did not apply), `over-budget`, `never-reached` (its boundary
     was not crossed).  `hosts` are those it struck and `phase` is what the first of them had last observed as its phase.
+
+    `time` and `ended` are in virtual seconds.  They are equal for a fault without a duration, such as a flipped bit.  `ended` is None
+    if the fault did nothing, or was still active when the run stopped.
     """
 
     action: int
@@ -36,6 +39,7 @@ class Strike(msgspec.Struct, frozen=True):
     phase: str = ""
     hosts: tuple[str, ...] = ()
     detail: str = ""
+    ended: float | None = None
 
     @property
     def struck(self) -> bool:
@@ -98,8 +102,8 @@ class Record(msgspec.Struct, frozen=True):
 
     @property
     def failure(self) -> Verdict | None:
-        """The first invalid verdict, or None."""
-        return next((verdict for verdict in self.verdicts if verdict.status is Status.INVALID), None)
+        """The first invalid verdict, or None.  Unlike other verdicts it has a truth value, so `if record.failure:` works."""
+        return next((FailedVerdict.of(verdict) for verdict in self.verdicts if verdict.status is Status.INVALID), None)
 
     @property
     def status(self) -> Status:

@@ -484,7 +484,7 @@ class Session:
             ended=world.now,
             history=History.simulated(world.history),
             verdicts=tuple(verdicts),
-            strikes=tuple(self._strikes),
+            strikes=world.fault_ends.annotate(self._strikes),
             statistics=Statistics(
                 events=world.index,
                 messages_sent=network.sent,

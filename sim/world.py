@@ -36,6 +36,7 @@ from .chronicle import Chronicle
 from .clock import UPTIME
 from .digest import BLOCK
 from .drive import Drive
+from .fault_ends import FaultEnds
 from .finalizers import Estate
 from .interpose.host_signals import HostInterrupt
 from .machine import Delivery, Machine
@@ -113,6 +114,7 @@ class World(Chronicle, Membership[Machine]):
         self._at_calm: list[tuple[int, Callable[[], None]]] = []
         self.injected: dict[int, tuple[Fault, tuple[str, ...]]] = {}
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
+        self.fault_ends = FaultEnds()
         self.on_death: Callable[[Machine], None] = lambda _machine: None
         self.strike_index: int | None = None
         self.strike_action = 0
@@ -234,7 +236,7 @@ class World(Chronicle, Membership[Machine]):
     def schedule_end(self, time: float, action: int, end: Callable[[], None]) -> None:
         """A fault will end."""
         self._ends += 1
-        heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, end))
+        heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, self.fault_ends.track(self, end)))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """The fault that is striking now will end after `duration` seconds, or with the calm phase if that is 0."""
@@ -242,7 +244,7 @@ class World(Chronicle, Membership[Machine]):
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:
-            self._at_calm.append((self.strike_action, guarded))
+            self._at_calm.append((self.strike_action, self.fault_ends.track(self, guarded)))
 
     def tell(self, host: str, body: Value) -> None:
         """Send a host a message from outside the world, which arrives at once."""
