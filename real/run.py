@@ -355,7 +355,7 @@ class _RealRun:
             ended=ended,
             history=History(events),
             verdicts=tuple(judged(prop, events) for prop in properties) if self.judge else (),
-            strikes=tuple(strikes),
+            strikes=world.fault_ends.annotate(strikes),
             statistics=Statistics(
                 events=len(trace),
                 messages_sent=counts.get("send", 0),

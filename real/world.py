@@ -15,6 +15,7 @@ import trio
 
 from ..properties.history import Value
 from ..sim.fault import Fault, FaultOutcome
+from ..sim.fault_ends import FaultEnds
 from ..sim.membership import REMOVED, SPARE, Membership
 from ..sim.striking import end as end_fault
 from ..sim.striking import outcome, strike
@@ -59,6 +60,7 @@ class RealWorld(Membership[RealMachine]):
         self.striking: Fault | None = None
         self._nursery = nursery
         self._pending: dict[int, Callable[[], None]] = {}
+        self.fault_ends = FaultEnds()
         self._ends = 0
 
     @property
@@ -188,7 +190,7 @@ class RealWorld(Membership[RealMachine]):
     def schedule_end(self, time: float, _action: int, end: Callable[[], None]) -> None:
         """A fault will end."""
         self._ends += 1
-        self._pending[self._ends] = end
+        self._pending[self._ends] = self.fault_ends.track(self, end)
         self._nursery.start_soon(self._at, time, partial(self._end, self._ends))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
@@ -198,7 +200,7 @@ class RealWorld(Membership[RealMachine]):
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:
             self._ends += 1
-            self._pending[self._ends] = guarded
+            self._pending[self._ends] = self.fault_ends.track(self, guarded)
 
     @property
     def troubled(self) -> bool:

@@ -95,7 +95,7 @@ def _story(record: Record, heading: str, items: Sequence[Item], decisive: Item |
     worst = record.status
     verdicts = sorted(record.verdicts, key=lambda verdict: [Status.INVALID, Status.UNKNOWN, Status.VALID].index(verdict.status))
     failed = [verdict for verdict in verdicts if verdict.status is worst is not Status.VALID]
-    told = "".join(_verdict(verdict, record, items if verdict is record.failure else (), decisive) for verdict in failed)
+    told = "".join(_verdict(verdict, record, items if verdict == record.failure else (), decisive) for verdict in failed)
     others = _names("Holds", verdicts, Status.VALID)
     if worst is Status.INVALID:
         others += _names("Undecided, as the run stopped here", verdicts, Status.UNKNOWN)
