@@ -15,7 +15,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from .checking import Examined, Question, as_meant, examine
+from .checking import Examined, Question, as_meant, check, examine
+from .properties.graph_properties import GraphProperty
 from .properties.history import Event, History, Operation
 from .properties.independent import Independent
 from .properties.isolation import Isolation, explained
@@ -69,7 +70,7 @@ class Picture:
 
 def draw(
     history: History,
-    model: Linearizable | Specification | Workload | Isolation | str | None = None,
+    model: Linearizable | Specification | Workload | Isolation | GraphProperty | str | None = None,
     *,
     title: str = "history",
     timeout: float | None = None,
@@ -88,6 +89,8 @@ def draw(
         return Picture(history_html(history, operations, title=title))
     if isinstance(model, str):
         return Picture.of(examine(history, Question.of(model), PATIENCE if timeout is None else timeout), title, timeout)
+    if isinstance(model, GraphProperty):
+        return Picture.of(Examined(check(history, model, PATIENCE if timeout is None else timeout), history, operations), title)
     if isinstance(model, Workload):
         return Picture.of(Examined(model.judge(operations), history, operations), title)
     if not isinstance(model, Linearizable | Isolation):

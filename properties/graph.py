@@ -6,7 +6,7 @@ Edges point from earlier to later and carry a `kind`:
 ==============  ====================================================================================================
 process         the next operation of the same process
 real-time       returned before the other was invoked; transitively reduced (what follows from two others is left out)
-reads-from      from the write to the read that returned its value, where only one write can be meant
+reads-from      from a `write` to a `read`, or a `put` to a `get`, that returned its value, if only one write can be meant
 program         the next event of the same host
 cause           the event that made this one happen (the send of a delivery, the strike of a kill)
 invoke          from the event of the invocation to the operation
@@ -25,9 +25,13 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
 
-from .history import Operation, Value, render
+import msgspec
+
+from .history import History, Incident, Invoke, Observe, Operation, Value, clients_of, render
+from .output import write_whole
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -40,10 +44,16 @@ __all__ = [
     "causal_past",
     "causal_words",
     "duplicates",
+    "empty_graph",
+    "event_words",
+    "events_of",
+    "graph_of",
     "history_graph",
     "operations_of",
     "reads_from",
     "register_cycles",
+    "subgraph_of",
+    "write_graphml",
 ]
 
 Node: TypeAlias = tuple[Literal["operation", "event"], int]
@@ -105,11 +115,10 @@ class Cycle(NamedTuple):
 def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLike] = ()) -> HistoryGraph:
     """The graph of these operations and, if given, of the events of the full trace of the same run.
 
-    Nodes of operations have the attribute `operation`, those of events `event`.
+    Nodes of operations have the attribute `operation`, those of events `event`.  networkx's writers, such as `write_graphml`, get
+    the fields of these objects as plain attributes.
     """
-    import networkx as nx  # noqa: PLC0415  # half a second
-
-    graph: HistoryGraph = nx.MultiDiGraph()
+    graph = empty_graph()
     known = sorted(operations, key=lambda operation: operation.invoked)
     for operation in known:
         graph.add_node(("operation", operation.id), operation=operation)
@@ -120,10 +129,76 @@ def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLik
         latest[operation.process] = operation.id
     for earlier, later in _real_time(known):
         _edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
-    for write, read in _reads_from(known, "write", "read"):
+    for write, read in (*_reads_from(known, "write", "read"), *_gets_from(known)):
         _edge(graph, ("operation", write.id), ("operation", read.id), "reads-from")
     _add_trace(graph, trace)
     return graph
+
+
+def empty_graph() -> HistoryGraph:
+    """Return a history graph without nodes."""
+    from .graph_export import ExportableGraph  # noqa: PLC0415  # imports networkx
+
+    return ExportableGraph()
+
+
+def graph_of(history: History, *, events: bool = False) -> HistoryGraph:
+    """Return the graph of a simulated or recorded history.
+
+    Args:
+        history: The history.
+        events: Also add a node for each invocation, completion, observation and incident.  A history has no messages and no disk
+            operations.  Those are in `Run.graph` only.
+    """
+    return history_graph(history.operations, _as_trace(history) if events else ())
+
+
+class _HistoryEvent(msgspec.Struct, frozen=True):
+    """An event of a history in the form of a trace event."""
+
+    index: int
+    time: float
+    kind: str
+    host: str | None
+    cause: int | None
+    detail: Mapping[str, Value]
+
+
+def _as_trace(history: History) -> Iterator[_HistoryEvent]:
+    clients = clients_of(history.operations)
+    for event in history:
+        if isinstance(event, Observe):
+            yield _HistoryEvent(event.index, event.time, "observe", event.host, None, event.values)
+        elif isinstance(event, Incident):
+            yield _HistoryEvent(event.index, event.time, event.kind, event.host, None, event.detail)
+        else:
+            detail = {name: value for name, value in msgspec.structs.asdict(event).items() if name not in ("index", "time")}
+            kind, cause = ("invoke", None) if isinstance(event, Invoke) else ("complete", history.operation(event.operation).invoked)
+            yield _HistoryEvent(event.index, event.time, kind, clients.get(event.process, event.process), cause, detail)
+
+
+def subgraph_of(graph: HistoryGraph, nodes: Iterable[Node]) -> HistoryGraph:
+    """Copy some nodes and the edges between them.  Unlike networkx's subgraph views, the copy keeps the order of the nodes."""
+    wanted = set(nodes)
+    part = empty_graph()
+    part.add_nodes_from((node, data) for node, data in graph.nodes(data=True) if node in wanted)
+    for earlier, later, key, data in graph.edges(list(part), keys=True, data=True):
+        if later in wanted:
+            part.add_edge(earlier, later, key, **data)
+    return part
+
+
+def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
+    """Write a history graph, or any networkx graph derived from one, as GraphML.  The file is replaced atomically.
+
+    Unlike `networkx.write_graphml`, this gives every edge an id of its own, which tools such as Gephi require.
+
+    Raises:
+        OSError: the file cannot be written.
+    """
+    from .graph_export import graphml  # noqa: PLC0415  # imports networkx
+
+    write_whole(path, [graphml(graph)])
 
 
 def _edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:
@@ -176,6 +251,11 @@ def operations_of(graph: HistoryGraph) -> list[Operation]:
     return sorted(found, key=lambda operation: operation.invoked)
 
 
+def events_of(graph: HistoryGraph) -> list[TraceEventLike]:
+    """Return the events of a graph in the order in which they happened."""
+    return sorted((data["event"] for _node, data in graph.nodes(data=True) if "event" in data), key=lambda event: event.index)
+
+
 def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value] | None]) -> dict[Value, list[int]]:
     """Items that are selected more than once, with the ids of the operations that they come from."""
     found: dict[Value, list[int]] = {}
@@ -201,6 +281,23 @@ def _reads_from(operations: Sequence[Operation], write: str, read: str) -> Itera
     for operation in operations:
         if operation.function == read and operation.ok and len(writers.get(operation.result, ())) == 1:
             yield writers[operation.result][0], operation
+
+
+def _gets_from(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
+    """Pair each `get(key)` with the only `put((key, value))` of the value that it returned."""
+    writers: dict[Value, list[Operation]] = {}
+    appended = set()
+    for operation in operations:
+        if isinstance(operation.argument, tuple) and len(operation.argument) == 2 and (operation.ok or operation.pending):
+            if operation.function == "put":
+                writers.setdefault(operation.argument, []).append(operation)
+            elif operation.function == "append":
+                appended.add(operation.argument[0])
+    for operation in operations:
+        if writers and operation.function == "get" and operation.ok and operation.argument not in appended:
+            sources = writers.get((operation.argument, operation.result), ())
+            if len(sources) == 1:
+                yield sources[0], operation
 
 
 def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
@@ -290,7 +387,7 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
         last = next(iter(completions), node)
         past |= nx.ancestors(causal, last) | {last}
     # Node by node, because a subgraph of networkx may come in the order of a set.
-    part: HistoryGraph = nx.MultiDiGraph()
+    part = empty_graph()
     part.add_nodes_from((found, data) for found, data in graph.nodes(data=True) if found in past)
     for earlier, later, data in causal.edges(data=True):
         if earlier in past and later in past:
@@ -304,13 +401,18 @@ def _happened_before(_earlier: Node, _later: Node, kind: object) -> bool:
 
 def causal_words(past: HistoryGraph) -> list[str]:
     """A causal past in words, in order, one line for each event (for each operation where there is no trace)."""
-    events = sorted((data["event"] for _node, data in past.nodes(data=True) if "event" in data), key=lambda event: event.index)
+    events = events_of(past)
     if events:
-        return [f"{event.time:12.6f} s  {event.host or '-':6} {event.kind} {_details(event)}".rstrip() for event in events]
+        return [f"{event.time:12.6f} s  {event.host or '-':6} {event_words(event)}" for event in events]
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
 
 
 HIDDEN = frozenset({"boundary", "traceback", "incarnation", "sent"})
+
+
+def event_words(event: TraceEventLike) -> str:
+    """Describe an event on one line, without its time and host."""
+    return f"{event.kind} {_details(event)}".rstrip()
 
 
 def _details(event: TraceEventLike) -> str:

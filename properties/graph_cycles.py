@@ -1,0 +1,312 @@
+"""Decide linearizability of registers and key-value stores with unique writes by looking for a cycle in the history graph.
+
+This shares no code with the array checkers or the search, so it can check their counterexamples.
+
+A **version** is a write together with the reads that returned its value.  In a linearization each version is contiguous.  So if a path of
+real-time edges leads from any operation of version A to any operation of version B, then all of A precedes the write of B.  These are the
+`overwritten-by` edges.  The history is linearizable if and only if every read has a write, no read precedes its own write, and no two
+versions precede each other.  Longer cycles need no search: real time is an interval order, so each of them contains such a pair.
+
+Cost: reachability is kept as one bit for each pair of operation and version, so memory is quadratic: about 25 MB for 10,000 writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import TYPE_CHECKING, NamedTuple
+
+from .graph import HistoryGraph, Node, operations_of, subgraph_of
+from .history import Operation, Outcome, Value, render
+from .independent import Independent
+from .registers import CasRegister, Register
+from .specification import Specification, overridden
+from .stores import KeyValue
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+__all__ = ["Counterexample", "NotCoveredError", "covers", "find_cycle"]
+
+
+class NotCoveredError(ValueError):
+    """The graph check cannot decide this history.  The message says why."""
+
+
+@dataclass(frozen=True, repr=False)
+class Counterexample:
+    """A violation as a small part of the history graph.  `killpoint.plots.graph` draws it.
+
+    `kind` is `cycle`, `unwritten-value` or `duplicate`.  `summary` is one line, and `lines` give the reason for each step.  In `graph`, the
+    nodes and edges that make up the violation have the attribute `violation=True`.  The others are there to justify them.
+    """
+
+    kind: str
+    summary: str
+    lines: tuple[str, ...]
+    graph: HistoryGraph
+
+    def __str__(self) -> str:
+        return "\n    ".join([self.summary, *self.lines])
+
+    def __repr__(self) -> str:
+        return f"<Counterexample: {self.summary}>"
+
+
+class _Access(NamedTuple):
+    """An operation as a register sees it.  `kind` is read, write or other.  A read lists every stored value that could explain it."""
+
+    operation: Operation
+    key: Value
+    kind: str
+    values: tuple[Value, ...] = ()
+
+
+@dataclass(eq=False)
+class _Version:
+    """A write and the reads of its value.  The initial value has no write."""
+
+    write: Operation | None
+    reads: list[Operation] = field(default_factory=list)
+
+    @property
+    def members(self) -> list[Operation]:
+        return [*self.reads, self.write] if self.write is not None else self.reads
+
+
+def covers(specification: Specification) -> bool:
+    """Return True for `Register`, `CasRegister`, `KeyValue` and registers by key, unless a subclass changes their behavior."""
+    if type(specification) is Independent:
+        return not isinstance(specification.each, Independent | KeyValue) and covers(specification.each)
+    return any(isinstance(specification, base) and not overridden(type(specification), base) for base in (Register, CasRegister, KeyValue))
+
+
+def find_cycle(
+    graph: HistoryGraph, specification: Specification, *, functions: Iterable[str] | None = None, about: Operation | None = None
+) -> Counterexample | None:
+    """Find the cycle that makes a history not linearizable.
+
+    Args:
+        graph: The history graph, with all of its real-time edges.
+        specification: A register or key-value specification; see `covers`.
+        functions: Check only the operations with these names.
+        about: Check only the key of this operation.
+
+    Returns:
+        The cycle, or a read that has no write.  None if the history is linearizable.
+
+    Raises:
+        NotCoveredError: no cycle was found, but that proves nothing.  The specification is of another kind, a value that was read has
+            several writes, or a key has an operation such as `cas` or `append`.
+    """
+    if not covers(specification):
+        raise NotCoveredError(f"the graph check covers registers and key-value stores, not {specification.name}")
+    names = None if functions is None else frozenset(functions)
+    keys: dict[Value, list[_Access]] = {}
+    for operation in operations_of(graph):
+        if (names is None or operation.function in names) and (access := _access(specification, operation)) is not None:
+            keys.setdefault(access.key, []).append(access)
+    if about is not None and (access := _access(specification, about)) is not None:
+        keys = {access.key: keys.get(access.key, [])}
+    real_time = _real_time(graph)
+    gaps: list[str] = []
+    for accesses in keys.values():
+        other = next((access.operation for access in accesses if access.kind == "other"), None)
+        if other is not None:
+            gaps.append(f"{other.describe()} is neither a plain read nor a plain write")
+            continue
+        versions, unwritten = _versions(accesses, specification.initial, gaps)
+        found = _unwritten(graph, unwritten[0], accesses) if unwritten else _cycle(graph, real_time, versions)
+        if found is not None:
+            return found
+    if gaps:
+        raise NotCoveredError(gaps[0])
+    return None
+
+
+def _access(specification: Specification, operation: Operation) -> _Access | None:
+    """Classify an operation.  Return None if it neither changed nor observed anything."""
+    function, argument, result = operation.function, operation.argument, operation.result
+    key: Value = None
+    pair = argument if isinstance(argument, tuple) and len(argument) == 2 else None
+    keyed = isinstance(specification, Independent) or (isinstance(specification, KeyValue) and function not in ("get", "delete"))
+    if keyed:
+        if pair is None:
+            raise NotCoveredError(f"the argument of {operation.describe()} is not a (key, value) pair")
+        key, argument = pair
+    elif isinstance(specification, KeyValue):
+        key = argument
+    if operation.outcome is Outcome.FAIL:
+        return _Access(operation, key, "other") if specification.evidence_of_failure(operation) else None
+    if isinstance(specification, KeyValue):
+        if function == "get":
+            values = (None, specification.missing) if result is None and specification.missing is not None else (result,)
+            return _Access(operation, key, "read", values) if operation.ok else None
+        if function == "delete":
+            return None if result is False else _Access(operation, key, "write", (specification.missing,))
+        return _Access(operation, key, "write" if function == "put" else "other", (argument,))
+    if function == "read":
+        value = result[1] if keyed and isinstance(result, tuple) and len(result) == 2 else result
+        return _Access(operation, key, "read", (value,)) if operation.ok else None
+    return _Access(operation, key, "write" if function == "write" else "other", (argument,))
+
+
+def _versions(accesses: Sequence[_Access], initial: Value, gaps: list[str]) -> tuple[list[_Version], list[_Access]]:
+    """Group one key's accesses into versions, the initial one first.  Also return the reads that no write explains.
+
+    A read that several writes could explain is left out and noted in `gaps`.  Leaving out a read cannot create a cycle.
+    """
+    versions = [_Version(None)]
+    by_value = {initial: [versions[0]]}
+    for access in accesses:
+        if access.kind == "write":
+            versions.append(_Version(access.operation))
+            by_value.setdefault(access.values[0], []).append(versions[-1])
+    unwritten = []
+    for access in accesses:
+        if access.kind == "read":
+            sources = [version for value in access.values for version in by_value.get(value, ())]
+            if len(sources) == 1:
+                sources[0].reads.append(access.operation)
+            elif sources:
+                gaps.append(f"writes are not unique: the result of {access.operation.describe()} has {len(sources)} possible sources")
+            else:
+                unwritten.append(access)
+    return versions, unwritten
+
+
+def _node(operation: Operation) -> Node:
+    return "operation", operation.id
+
+
+def _real_time(graph: HistoryGraph) -> nx.DiGraph[Node]:
+    """Copy the real-time edges.  The nodes are in order of invocation, which is a topological order."""
+    import networkx as nx  # noqa: PLC0415  # half a second
+
+    order: nx.DiGraph[Node] = nx.DiGraph()
+    order.add_nodes_from(map(_node, operations_of(graph)))
+    order.add_edges_from((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == "real-time")
+    return order
+
+
+def _cycle(graph: HistoryGraph, real_time: nx.DiGraph[Node], versions: Sequence[_Version]) -> Counterexample | None:
+    own = {_node(member): 1 << number for number, version in enumerate(versions) for member in version.members}
+    # For each operation, the versions that have an operation before it, and after it, as bit sets.
+    before: dict[Node, int] = {}
+    after: dict[Node, int] = {}
+    for reached, nodes, neighbors in ((before, [*real_time], real_time.pred), (after, [*real_time][::-1], real_time.succ)):
+        for node in nodes:
+            reached[node] = _union(reached[neighbor] | own.get(neighbor, 0) for neighbor in neighbors[node])
+    for number, version in enumerate(versions):
+        write = version.write
+        if write is not None and before[_node(write)] >> number & 1:
+            read = next(_paths(real_time, version.reads, [write]))[0]
+            return _build(graph, [_Step(read, write, "real-time"), _Step(write, read, "reads-from")])
+        predecessors = _union(before[_node(member)] for member in version.members)
+        successors = _union(after[_node(member)] for member in version.members) if write is not None else -1
+        if both := predecessors & successors & ~(1 << number):
+            other = versions[(both & -both).bit_length() - 1]
+            candidates = [*_cycles_between(real_time, version, other), *_cycles_between(real_time, other, version)]
+            return _build(graph, min(candidates, key=_complexity))
+    return None
+
+
+def _union(bit_sets: Iterable[int]) -> int:
+    union = 0
+    for bits in bit_sets:
+        union |= bits
+    return union
+
+
+def _paths(
+    real_time: nx.DiGraph[Node], sources: Sequence[Operation], targets: Sequence[Operation]
+) -> Iterator[tuple[Operation, Operation]]:
+    """Yield a few pairs (source, target) that real-time edges connect, at least one if any exists.  Prefer writes, which are last."""
+    import networkx as nx  # noqa: PLC0415  # half a second
+
+    completed = [source for source in sources if source.completed is not None]
+    # What follows any operation also follows the first to complete, so the others add no target.
+    for source in dict.fromkeys([*completed[-1:], *sorted(completed, key=lambda operation: operation.completed or 0)[:1]]):
+        reached = nx.descendants(real_time, _node(source))
+        following = [target for target in targets if _node(target) in reached]
+        yield from ((source, target) for target in dict.fromkeys([*following[-1:], *following[:1]]))
+
+
+class _Step(NamedTuple):
+    """One edge of a cycle.  An `overwritten-by` edge lists the edges from which it follows."""
+
+    source: Operation
+    target: Operation
+    kind: str
+    because: tuple[_Step, ...] = ()
+
+
+def _cycles_between(real_time: nx.DiGraph[Node], old: _Version, new: _Version) -> Iterator[list[_Step]]:
+    """Yield cycles in which `new` overwrites `old`, and yet an operation of `new` precedes one of `old`."""
+    if new.write is None:
+        return
+    proofs = [()] if old.write is None else [(_Step(*pair, "real-time"),) for pair in _paths(real_time, old.members, new.members)]
+    for early, late in _paths(real_time, new.members, old.members):
+        for proof in proofs:
+            involved = [late, *(operation for step in proof for operation in (step.source, step.target))]
+            reads = [
+                _Step(version.write, operation, "reads-from")
+                for version in (old, new)
+                for operation in involved
+                if version.write is not None and operation in version.reads
+            ]
+            first = [] if early is new.write else [_Step(new.write, early, "reads-from")]
+            yield [*first, _Step(early, late, "real-time"), _Step(late, new.write, "overwritten-by", (*proof, *reads))]
+
+
+def _complexity(steps: Sequence[_Step]) -> tuple[int, int, int]:
+    """Rank cycles: fewest operations first, then the one that blames the latest operation."""
+    edges = [*steps, *steps[-1].because]
+    return len({operation.id for step in edges for operation in (step.source, step.target)}), -steps[-1].source.invoked, len(edges)
+
+
+def _name(operation: Operation) -> str:
+    argument = operation.argument
+    shown = "" if argument is None else ", ".join(map(render, argument)) if type(argument) is tuple else render(argument)
+    result = f"={render(operation.result)}" if operation.function in ("read", "get") else ""
+    return f"{operation.process} {operation.function}({shown}){result}"
+
+
+def _explain(step: _Step) -> str:
+    if step.kind == "real-time":
+        why = "the first returned before the second began"
+    elif step.kind == "reads-from":
+        why = "the second returned the value of the first"
+    elif step.because:
+        proof = step.because[0]
+        why = f"the second replaces the value of the first, because {_name(proof.source)} returned before {_name(proof.target)} began"
+    else:
+        why = "the first returned the initial value, which the second replaces"
+    return f"{_name(step.source)} -> {_name(step.target)} ({step.kind}): {why}"
+
+
+def _only_nodes(graph: HistoryGraph, operations: Iterable[Operation]) -> HistoryGraph:
+    part = subgraph_of(graph, map(_node, operations))
+    part.clear_edges()
+    return part
+
+
+def _build(graph: HistoryGraph, steps: Sequence[_Step]) -> Counterexample:
+    assert all(step.target is following.source for step, following in pairwise([*steps, steps[0]])), "the steps form a cycle"
+    support = [reason for step in steps for reason in step.because]
+    part = _only_nodes(graph, (operation for step in (*steps, *support) for operation in (step.source, step.target)))
+    for step in (*support, *steps):
+        part.add_edge(_node(step.source), _node(step.target), key=step.kind, kind=step.kind, violation=step in steps)
+    for step in steps:
+        part.nodes[_node(step.source)]["violation"] = True
+    summary = "the cycle " + " -> ".join(_name(step.source) for step in (*steps, steps[0]))
+    return Counterexample("cycle", summary, tuple(map(_explain, steps)), part)
+
+
+def _unwritten(graph: HistoryGraph, read: _Access, accesses: Sequence[_Access]) -> Counterexample:
+    part = _only_nodes(graph, [read.operation])
+    part.nodes[_node(read.operation)]["violation"] = True
+    writes = sum(access.kind == "write" for access in accesses)
+    line = f"this is not the initial value, and no write that may have taken effect wrote it ({writes} examined)"
+    return Counterexample("unwritten-value", f"{_name(read.operation)}, a read without a write", (line,), part)

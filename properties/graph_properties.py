@@ -1,0 +1,203 @@
+"""Properties written as a function of the history graph.
+
+::
+
+    @graph_property
+    def tickets_rise(graph):
+        for earlier, later in ordered_pairs(graph):
+            if earlier.ok and later.ok and earlier.result >= later.result:
+                yield Violation("a later ticket is not higher", earlier, later)
+
+The function is called once, at the end of a run, so it cannot stop a run early as a monitor does.
+"""
+
+from __future__ import annotations
+
+import inspect
+import linecache
+import traceback
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import TypeAlias, overload
+
+from .graph import HistoryGraph, Node, TraceEventLike, event_words, graph_of, operations_of
+from .history import Complete, Event, History, Incident, Invoke, Observe, Operation, render
+from .verdict import Evidence, Monitor, Status, Verdict
+
+__all__ = ["GraphProperty", "Violation", "graph_property", "ordered_pairs"]
+
+
+class Violation:
+    """One violation that a graph property found.
+
+    Args:
+        reason: What is wrong, in one sentence.
+        *involved: The operations, events or graph nodes that show it, the decisive one last.  Reports list them and pictures mark them.
+        kind: A short, stable name.  The shrinker keeps a smaller run only if its first violation has the same kind.
+    """
+
+    def __init__(self, reason: str, *involved: Operation | TraceEventLike | Node, kind: str = "violation") -> None:
+        if not isinstance(reason, str):
+            raise TypeError(f"the first argument of Violation is the reason, a string, but it is {render(reason)}")
+        self.reason = reason
+        self.nodes = tuple(map(_node_of, involved))
+        self.kind = kind
+
+    def __repr__(self) -> str:
+        return f"Violation({', '.join(map(repr, (self.reason, *self.nodes)))}, kind={self.kind!r})"
+
+
+def _node_of(item: Operation | TraceEventLike | Node) -> Node:
+    if isinstance(item, Operation):
+        return "operation", item.id
+    if isinstance(item, tuple) and len(item) == 2 and item[0] in ("operation", "event"):
+        return item[0], item[1]
+    index = getattr(item, "index", None)
+    if isinstance(index, int):
+        return "event", index
+    raise TypeError(f"a Violation names operations, events or nodes of the graph, one per argument, but it got {render(item)}")
+
+
+GraphFunction: TypeAlias = "Callable[[HistoryGraph], Iterable[Violation] | Violation | bool | None]"
+
+
+@dataclass(frozen=True)
+class GraphProperty:
+    """A property that a function decides on the history graph.  `graph_property` makes one and describes the function.
+
+    Cost: building the graph (see `graph.py`) and one call of the function for each run.  The evidence's kind is that of the first
+    `Violation`, or `violation` for a failed assertion or a False result.
+    """
+
+    function: GraphFunction
+    name: str
+    events: bool = False
+
+    def start(self) -> Monitor:
+        """Return a monitor that collects a run's events and calls the function at the end."""
+        return _Collector(self)
+
+    def check(self, history: History) -> Verdict:
+        """Return the verdict on a simulated or recorded history."""
+        return self(graph_of(history, events=self.events))
+
+    def __call__(self, graph: HistoryGraph) -> Verdict:
+        """Return the verdict on a graph that is already built.
+
+        Raises:
+            TypeError: the function returned something other than violations, a bool or None.
+            ValueError: a violation names a node that is not in the graph.
+        """
+        try:
+            violation = _first_violation(self.function(graph))
+        except AssertionError as error:
+            violation = Violation(_assertion_text(error))
+        if violation is None:
+            size = f"{len(graph):,} node{'' if len(graph) == 1 else 's'}"
+            return Verdict(self.name, Status.VALID, f"no violation in a graph of {size}" if graph else "the graph is empty")
+        return Verdict(self.name, Status.INVALID, violation.reason, _evidence(violation, graph))
+
+
+def _first_violation(result: object) -> Violation | None:
+    if result is None or result is True:
+        return None
+    if result is False:
+        return Violation("the function returned False")
+    if isinstance(result, Violation):
+        return result
+    # An empty string, set or graph must not pass as "no violations".
+    found = [*islice(result, 1)] if isinstance(result, Iterator | list | tuple) else [result]
+    if not found:
+        return None
+    if isinstance(found[0], Violation):
+        return found[0]
+    raise TypeError(f"a graph property yields Violation objects, returns a bool, or uses assert, but it gave {render(found[0])}")
+
+
+def _assertion_text(error: AssertionError) -> str:
+    """Return the first line of an assertion's message, or else its source line."""
+    if message := str(error).strip():
+        return message.splitlines()[0]
+    frame, line = [*traceback.walk_tb(error.__traceback__)][-1]
+    source = linecache.getline(frame.f_code.co_filename, line).strip()
+    return f"`{source}` failed" if source else f"an assertion in {frame.f_code.co_name} failed"
+
+
+def _evidence(violation: Violation, graph: HistoryGraph) -> Evidence:
+    lines = []
+    for node in violation.nodes:
+        if node not in graph:
+            raise ValueError(f"the violation {violation.reason!r} names {node[0]} {node[1]}, which is not in the graph")
+        item = graph.nodes[node][node[0]]
+        if isinstance(item, Operation):
+            end = "" if item.completed_at is None else f" {item.completed_at:.3f} s"
+            lines.append(f"{item.describe()}   {item.invoked_at:.3f} s ..{end}")
+        else:
+            lines.append(f"{item.host or '-'} {event_words(item)}   {item.time:.3f} s")
+    operations, events = (tuple(number for sort, number in violation.nodes if sort == wanted) for wanted in ("operation", "event"))
+    return Evidence(violation.kind, tuple(lines), operations, events)
+
+
+class _Collector:
+    kinds = (Invoke, Complete, Observe, Incident)
+
+    def __init__(self, prop: GraphProperty) -> None:
+        self._property = prop
+        self._events: list[Event] = []
+
+    def feed(self, event: Event) -> None:
+        self._events.append(event)
+
+    def finish(self) -> Verdict:
+        return self._property.check(History.simulated(self._events))
+
+
+@overload
+def graph_property(function: GraphFunction, *, name: str | None = None, events: bool = False) -> GraphProperty: ...
+@overload
+def graph_property(*, name: str | None = None, events: bool = False) -> Callable[[GraphFunction], GraphProperty]: ...
+def graph_property(
+    function: GraphFunction | None = None, *, name: str | None = None, events: bool = False
+) -> GraphProperty | Callable[[GraphFunction], GraphProperty]:
+    """Turn a function of the networkx history graph into a property.  Use it as a decorator, with or without arguments.
+
+    Args:
+        function: Takes the graph.  It reports a violation by yielding or returning a `Violation`, by failing an `assert`, or by
+            returning False.  The first violation is reported.
+        name: The property's name in reports.  The default is the function's name.
+        events: Also put invocations, completions, observations and incidents into the graph.  By default it holds operations only.
+
+    Returns:
+        A property for a scenario's `properties` or `liveness`, or for `killpoint.check`.
+
+    Raises:
+        TypeError: `function` is not callable, or is async.
+    """
+    if function is None:
+        return partial(graph_property, name=name, events=events)
+    if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"graph_property needs an ordinary function of the graph, but it got {render(function)}")
+    return GraphProperty(function, name or str(getattr(function, "__name__", type(function).__name__)), events)
+
+
+def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tuple[Operation, Operation]]:
+    """Yield each pair of operations (earlier, later) that a path of edges of one kind connects.
+
+    The graph leaves out a real-time edge that follows from two others.  A loop over the edges alone therefore misses the pairs that have
+    another operation between them.  Cost: quadratic in the number of operations.
+
+    Raises:
+        ValueError: `kind` is not `real-time`, `process` or `reads-from`.
+    """
+    import networkx as nx  # noqa: PLC0415  # half a second
+
+    if kind not in ("real-time", "process", "reads-from"):
+        raise ValueError(f"edges between operations are real-time, process or reads-from, not {kind!r}")
+    edges: nx.DiGraph[Node] = nx.DiGraph((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == kind)
+    operations = operations_of(graph)
+    for earlier in operations:
+        if _node_of(earlier) in edges:
+            reached = nx.descendants(edges, _node_of(earlier))
+            yield from ((earlier, later) for later in operations if ("operation", later.id) in reached)
