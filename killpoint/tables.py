@@ -1,17 +1,25 @@
-"""A table of plain values: a list of rows that a notebook shows as a table, and pandas takes over where it is installed."""
+"""Tables of plain values.  A notebook displays them, `print` aligns them, and `to_pandas` converts them where pandas is installed."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from html import escape
-from typing import TYPE_CHECKING, overload
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
 from .properties.history import Value, render
+from .report.wording import clean
 
 if TYPE_CHECKING:
     from pandas import DataFrame  # type: ignore[import-untyped, import-not-found, unused-ignore]  # optional
 
-__all__ = ["Table"]
+__all__ = ["Table", "TupleTable"]
+
+MOST_ROWS = 200
+"""A notebook displays a longer table as its first and last rows."""
+
+END_ROWS = 15
+
+_Item = TypeVar("_Item")
 
 
 def _none(_row: Mapping[str, Value]) -> Collection[str]:
@@ -22,16 +30,24 @@ class Table(Sequence[Mapping[str, Value]]):
     """Rows that all have the same columns.
 
     `answers` names the columns of a row in which None is a value like any other and shown; elsewhere it is an empty cell.
+    `columns` gives a table without rows its header.
     """
 
-    def __init__(self, rows: Iterable[Mapping[str, Value]], answers: Callable[[Mapping[str, Value]], Collection[str]] = _none) -> None:
+    def __init__(
+        self,
+        rows: Iterable[Mapping[str, Value]],
+        answers: Callable[[Mapping[str, Value]], Collection[str]] = _none,
+        *,
+        columns: Iterable[str] = (),
+    ) -> None:
         self._rows = tuple(rows)
         self._answers = answers
+        self._columns = tuple(self._rows[0] if self._rows else columns)
 
     @property
     def columns(self) -> tuple[str, ...]:
         """Their names, in order."""
-        return tuple(self._rows[0]) if self._rows else ()
+        return self._columns
 
     def __len__(self) -> int:
         return len(self._rows)
@@ -41,7 +57,7 @@ class Table(Sequence[Mapping[str, Value]]):
     @overload
     def __getitem__(self, index: slice) -> Table: ...
     def __getitem__(self, index: int | slice) -> Mapping[str, Value] | Table:
-        return Table(self._rows[index], self._answers) if isinstance(index, slice) else self._rows[index]
+        return Table(self._rows[index], self._answers, columns=self._columns) if isinstance(index, slice) else self._rows[index]
 
     def to_pandas(self) -> DataFrame:
         """The same as a data frame.
@@ -64,16 +80,68 @@ class Table(Sequence[Mapping[str, Value]]):
 
     def _repr_html_(self) -> str:
         head = "".join(f"<th>{escape(name)}</th>" for name in self.columns)
-        body = "".join("<tr>" + "".join(f"<td>{escape(cell)}</td>" for cell in row) + "</tr>" for row in self._cells())
+        if not self._rows:
+            body = self._html_note("no rows")
+        elif len(self) > MOST_ROWS:
+            note = self._html_note(f"{len(self) - 2 * END_ROWS:,} more rows: take a slice, or call to_pandas()")
+            body = self[:END_ROWS]._html_rows() + note + self[-END_ROWS:]._html_rows()
+        else:
+            body = self._html_rows()
         return f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>"
 
+    def _html_rows(self) -> str:
+        return "".join("<tr>" + "".join(f"<td>{escape(cell)}</td>" for cell in row) + "</tr>" for row in self._cells())
+
+    def _html_note(self, text: str) -> str:
+        return f'<tr><td colspan="{max(len(self.columns), 1)}" style="text-align: center"><em>{text}</em></td></tr>'
+
     def __str__(self) -> str:
-        rows = [list(self.columns), *self._cells()]
+        rows = [list(self.columns), *([clean(cell) for cell in row] for row in self._cells())]
         widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
-        return "\n".join("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows)
+        lines = ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
+        return "\n".join(lines if self._rows else [*filter(None, lines), "(no rows)"])
 
     def __repr__(self) -> str:
         return f"<Table of {len(self)} rows: {', '.join(self.columns)}>"
+
+
+class TupleTable(tuple[_Item, ...]):
+    """A tuple of objects that is displayed as a table, one row for each.  A subclass defines `columns` and `row`."""
+
+    __slots__ = ()
+
+    columns: ClassVar[tuple[str, ...]] = ()
+
+    @staticmethod
+    def row(item: _Item) -> tuple[Value, ...]:
+        """Return the values of an item, in the order of `columns`."""
+        raise NotImplementedError
+
+    def to_pandas(self) -> DataFrame:
+        """Return the table as a data frame.
+
+        Raises:
+            ImportError: pandas is not installed.
+        """
+        return self.table().to_pandas()
+
+    def table(self) -> Table:
+        """Return the rows as a `Table`."""
+        return Table((dict(zip(self.columns, self.row(item), strict=True)) for item in self), columns=self.columns)
+
+    def __getitem__(self, index):  # type: ignore[no-untyped-def]  # as for a tuple, but a slice is a table again
+        found = super().__getitem__(index)
+        return type(self)(found) if isinstance(index, slice) else found
+
+    def __str__(self) -> str:
+        return str(self.table())
+
+    def _repr_html_(self) -> str:
+        return self.table()._repr_html_()
+
+    def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
+        # IPython stores this text beside the HTML.  Its default would list every item.
+        printer.text(repr(self.table()) if len(self) > MOST_ROWS else str(self))
 
 
 def _cell(value: Value) -> str:

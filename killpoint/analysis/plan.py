@@ -1,0 +1,96 @@
+"""Turn a run number into a schedule, and a finished run into table rows.
+
+A schedule depends on the plan and the number only.  So a sample stores no records: it runs a number again when asked for its `Run`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from ..explore.generate import generate
+from ..properties.history import Value
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
+from ..sim.session import run
+from ..tables import Table
+from .failovers import FAILOVERS, failover_table
+from .load import Load
+from .run_tables import FAULTS, OPERATIONS, SKIPPED, Verdicts, fault_table, operation_table, skipped_table
+
+__all__ = ["COLUMNS", "Plan", "Rows"]
+
+Rows: TypeAlias = Mapping[str, list[dict[str, Value]]]
+"""The rows that one run adds to each table, by the table's name."""
+
+COLUMNS = {
+    "runs": (
+        *("status", "failed", "property", "kind", "reason", "budget"),
+        *("faults", "operations", "ok", "skipped", "duration", "events", "digest"),
+    ),
+    "operations": OPERATIONS,
+    "faults": FAULTS,
+    "verdicts": Verdicts.columns,
+    "failovers": FAILOVERS,
+    "skipped": SKIPPED,
+}
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The choices that determine the schedules of a sample.  `reference` is the scenario's name in a saved schedule."""
+
+    scenario: type[Scenario]
+    reference: str
+    seed: int
+    mutant: str | None
+    budget: str | None
+    load: Load | None
+
+    def schedule(self, number: int) -> Schedule:
+        """Return the schedule of a run."""
+        schedule = generate(self.scenario, self.seed, number, mutant=self.mutant, budget=self.budget).replace(scenario=self.reference)
+        return schedule if self.load is None else self.load.apply(schedule, self.scenario)
+
+    def rows(self, number: int) -> Rows:
+        """Execute a run and return its rows.  An exception gets a note that names the run."""
+        try:
+            record = run(self.schedule(number), self.scenario)
+        except Exception as error:
+            error.add_note(f"Raised in run {number} of the sample with seed={self.seed}.")
+            raise
+        kind = self.scenario.mutant(self.mutant).fitted(record.schedule.settings)
+        skipped = skipped_table(record)
+        tables = {
+            "runs": Table([self._summary(record, len(skipped))]),
+            "operations": operation_table(record.history),
+            "faults": fault_table(record),
+            "verdicts": Verdicts(record.verdicts).table(),
+            "failovers": failover_table(record.history, next(iter(kind.roles), None), kind.hosts),
+            "skipped": skipped,
+        }
+        return {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
+
+    def _summary(self, record: Record, skipped: int) -> dict[str, Value]:
+        operations = record.history.operations
+        # The verdict that decides the status: the first violation, or else the first undecided property.
+        worst = next((verdict for verdict in record.verdicts if verdict.status is record.status != "valid"), None)
+        name, _status, kind, reason = Verdicts.row(worst) if worst is not None else (None,) * 4
+        return {
+            "status": record.status.value,
+            "failed": record.failure is not None,
+            "property": name,
+            "kind": kind,
+            "reason": reason,
+            "budget": record.schedule.budget,
+            "faults": sum(strike.struck for strike in record.strikes),
+            "operations": len(operations),
+            "ok": sum(operation.ok for operation in operations),
+            "skipped": skipped,
+            "duration": record.ended,
+            "events": record.statistics.events,
+            "digest": record.digest,
+            **{f"settings.{name}": value for name, value in record.schedule.settings.items()},
+        }

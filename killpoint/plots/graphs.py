@@ -1,0 +1,177 @@
+"""Draw a history graph.
+
+Each client or host is a row.  Nodes are placed from left to right in the order in which they began, without regard to the time between
+them.  So most edges point to the right, and an edge that closes a cycle points to the left.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from textwrap import wrap
+from typing import Any, Literal
+
+import networkx as nx
+from matplotlib.artist import Artist
+from matplotlib.axes import Axes
+from matplotlib.lines import Line2D
+from matplotlib.text import Text
+
+from ..properties.graph import HistoryGraph, Node, event_words, operations_of
+from ..properties.graph_check import GraphCheck
+from ..properties.graph_cycles import Counterexample
+from ..properties.history import Operation, clients_of
+from ..properties.verdict import Verdict
+from ..report.wording import call_text, result_text, short
+from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
+
+__all__ = ["graph"]
+
+MOST_NODES = 60
+
+EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
+    "real-time": (GREY, "-"),
+    "reads-from": (BLUE, "-"),
+    "overwritten-by": (RED, "--"),
+    "duplicate": (RED, "-"),
+    "process": ("#009E73", ":"),
+    "program": ("#009E73", "-"),
+    "cause": ("#CC79A7", "-"),
+    "invoke": ("#8C6D31", ":"),
+    "complete": ("#8C6D31", "--"),
+}
+"""The color and the line style of each kind of edge."""
+
+
+def graph(
+    source: HistoryGraph | Counterexample | GraphCheck,
+    *,
+    highlight: Verdict | Iterable[Node] = (),
+    kinds: Iterable[str] | None = None,
+    limit: int = MOST_NODES,
+    ax: Axes | None = None,
+) -> Axes:
+    """Draw a history graph, a part of one, or a counterexample.
+
+    Args:
+        source: A graph, the result of `find_cycle`, or `run.graph_check`.  A counterexample is drawn with its violation in bold.
+        highlight: Nodes to mark, or a verdict whose evidence names them.
+        kinds: The kinds of edge to draw.  The default is all.
+        limit: The largest number of nodes to draw.
+        ax: The axes to draw on.
+
+    Raises:
+        ValueError: the graph has more than `limit` nodes, a kind of edge is unknown, or the graph check has no counterexample.
+        TypeError: `source` is not a history graph.
+    """
+    if isinstance(source, GraphCheck):
+        if source.counterexample is None:
+            raise ValueError(f"there is no counterexample to draw: {source.message}")
+        source = source.counterexample
+    drawn = source.graph if isinstance(source, Counterexample) else source
+    if not isinstance(drawn, nx.DiGraph) or not all("operation" in data or "event" in data for _node, data in drawn.nodes(data=True)):
+        raise TypeError(f"this plot shows a history graph or a counterexample, not a {type(source).__name__} without operations or events")
+    if len(drawn) > limit:
+        choices = "graph_of(run.history) for the operations alone, graph.subgraph(nodes), or a higher limit="
+        raise ValueError(f"the graph has {len(drawn):,} nodes, and more than {limit} are hard to read. Use {choices}")
+    edges = _edges(drawn, kinds)
+    marked = {*_highlighted(highlight), *(node for node, data in drawn.nodes(data=True) if data.get("violation"))}
+    places, rows = _layout(drawn)
+    columns = 1 + max((x for x, _y in places.values()), default=0)
+    width = 1.75 if columns <= 5 else 1.15
+    ax = axes(ax, height=1.5 + 0.85 * max(len(rows), 1), width=max(6.0, 1.5 + width * columns))
+    ax.set(xlim=(-0.6, columns - 0.4), ylim=(max(len(rows), 1) - 0.3, -0.9), xticks=[])
+    ax.set_yticks(range(len(rows)), [label(row, 16) for row in rows])
+    ax.tick_params(length=0)
+    ax.spines[:].set_visible(False)
+    ax.grid(axis="y", alpha=0.25, linewidth=0.5)
+    boxes = {node: _draw_node(ax, place, drawn.nodes[node], marked=node in marked) for node, place in places.items()}
+    legend = _draw_edges(ax, edges, places, boxes)
+    if legend:
+        ax.legend(handles=legend, loc="upper center", bbox_to_anchor=(0.5, 0.0), ncols=5, frameon=False, fontsize="small")
+    if isinstance(source, Counterexample):
+        lines = wrap(source.summary[0].upper() + source.summary[1:], 70)
+        ax.set_title("\n".join(label(line, 80) for line in lines), loc="left", fontsize="medium")
+    if not drawn:
+        no_data(ax, "the graph is empty")
+    return ax
+
+
+def _highlighted(highlight: Verdict | Iterable[Node]) -> list[Node]:
+    if not isinstance(highlight, Verdict):
+        return [*highlight]
+    if highlight.evidence is None:
+        return []
+    operations: list[Node] = [("operation", number) for number in highlight.evidence.operations]
+    return [*operations, *(("event", index) for index in highlight.evidence.events)]
+
+
+def _edges(drawn: HistoryGraph, kinds: Iterable[str] | None) -> list[tuple[Node, Node, Mapping[str, Any]]]:
+    edges = [*drawn.edges(data=True)]
+    known = dict.fromkeys([*EDGES, *(data.get("kind", "edge") for _source, _target, data in edges)])
+    wanted = [*known] if kinds is None else [kinds] if isinstance(kinds, str) else [*kinds]
+    for kind in wanted:
+        if kind not in known:
+            raise ValueError(f"there are no edges of the kind {kind!r}; the kinds are {', '.join(known)}")
+    return [edge for edge in edges if edge[2].get("kind", "edge") in wanted]
+
+
+def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]]:
+    """Return the (column, row) of each node, and the names of the rows."""
+    clients = clients_of(operations_of(drawn))
+    order = []
+    for node, data in drawn.nodes(data=True):
+        if "operation" in data:
+            operation = data["operation"]
+            order.append((operation.invoked, 1, clients.get(operation.process, operation.process), node))
+        else:
+            order.append((data["event"].index, 0, data["event"].host or "world", node))
+    rows = sorted({row for _index, _rank, row, _node in order}, key=lambda name: (name[:1], len(name), name))
+    return {node: (column, rows.index(row)) for column, (_index, _rank, row, node) in enumerate(sorted(order))}, rows
+
+
+def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, marked: bool) -> Text:
+    operation: Operation | None = data.get("operation")
+    if operation is not None:
+        end = result_text(operation.argument, operation.result) if operation.ok else str(operation.outcome)
+        lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
+        color = OUTCOMES[operation.outcome]
+    else:
+        kind, _space, details = event_words(data["event"]).partition(" ")
+        lines, color = [kind, *wrap(short(details, 36), 18)[:2]], GREY
+    box = {
+        "boxstyle": "round,pad=0.35" if operation is not None else "square,pad=0.3",
+        "facecolor": "#FDEBDD" if marked else "white",
+        "edgecolor": RED if marked else color,
+        "linewidth": 1.8 if marked else 0.9,
+    }
+    text = "\n".join(label(line, 20) for line in lines)
+    return ax.text(*place, text, ha="center", va="center", fontsize=9 if operation is not None else 7.5, bbox=box, zorder=3)
+
+
+def _draw_edges(
+    ax: Axes, edges: Iterable[tuple[Node, Node, Mapping[str, Any]]], places: Mapping[Node, tuple[int, int]], boxes: Mapping[Node, Text]
+) -> list[Artist]:
+    """Draw the arrows and return one legend entry for each kind."""
+    legend: dict[str, Artist] = {}
+    parallel: Counter[tuple[Node, Node]] = Counter()
+    for source, target, data in edges:
+        kind = data.get("kind", "edge")
+        color, dashes = EDGES.get(kind, ("black", "-"))
+        name = label(f"{kind} {data['item']}" if "item" in data else str(kind), 40)
+        legend.setdefault(name, Line2D([], [], color=color, linestyle=dashes, label=name))
+        arrow = {"arrowstyle": "-|>", "color": color, "linestyle": dashes, "linewidth": 2.2 if data.get("violation") else 0.9}
+        (x, y), (to_x, to_y) = places[source], places[target]
+        if source == target:
+            arrow["connectionstyle"] = "arc3,rad=-1.2"
+            ax.annotate("", (0.8, 1.25), (0.2, 1.25), xycoords=boxes[source], arrowprops=arrow)
+            continue
+        # Bend an edge that would cross the nodes of its row, that points backwards, or that shares its ends with another edge.
+        straight = x < to_x and (y != to_y or to_x == x + 1)
+        bend = (0.0 if straight else 0.45 / abs(to_x - x) ** 0.5) + 0.3 * parallel[source, target] / abs(to_x - x) ** 0.5
+        parallel[source, target] += 1
+        arrow |= {"connectionstyle": f"arc3,rad={bend}", "shrinkA": 1, "shrinkB": 2}
+        ends = {"patchA": boxes[source].get_bbox_patch(), "patchB": boxes[target].get_bbox_patch()}
+        # The boxes get their size when they are drawn, so the arrows must be drawn after them.
+        ax.annotate("", (to_x, to_y), (x, y), arrowprops=arrow | ends, zorder=4)
+    return [*legend.values()]
