@@ -21,6 +21,7 @@ from types import MappingProxyType
 
 import msgspec
 
+from ..properties.graph_check import GraphCheck
 from ..properties.output import write_whole
 from ..report.tally import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
@@ -32,6 +33,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .conditions import declared_conditions
 from .confirm import Confirmation, confirm
+from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
 from .nemeses.selection import requested
 from .patience import seconds_in
@@ -61,6 +63,7 @@ class Finding(msgspec.Struct, frozen=True):
     path: Path
     seconds: float
     confirmation: Confirmation
+    graph_check: GraphCheck | None = None
 
     @property
     def record(self) -> Record:
@@ -89,6 +92,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indented(["(no action is needed)"])
+        lines += graph_lines(self.graph_check)
         return lines
 
 
@@ -207,4 +211,4 @@ def found(
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
     draft.path.unlink(missing_ok=True)
     shrunk = msgspec.structs.replace(shrunk, record=retold(shrunk.record, scenario))
-    return Finding(shrunk, path, seconds, confirm(path, shrunk.record))
+    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario))

@@ -12,6 +12,9 @@ from ._moved import install as _install_old_paths
 
 if TYPE_CHECKING:
     from . import nemeses, strategies
+    from . import plots as plots
+    from .analysis.result import Sample
+    from .analysis.sampling import sample
     from .checking import check
     from .explore.drills import Drill, ends, observes
     from .pictures import Picture, draw
@@ -46,6 +49,7 @@ __all__ = [
     "PropertyFailedError",
     "Recorder",
     "Run",
+    "Sample",
     "Scenario",
     "Schedule",
     "Session",
@@ -60,11 +64,14 @@ __all__ = [
     "observes",
     "operation",
     "planted",
+    "sample",
     "strategies",
     "unique",
 ]
 
 _HOMES = {
+    "analysis.result": ("Sample",),
+    "analysis.sampling": ("sample",),
     "checking": ("check",),
     "explore.drills": ("Drill", "ends", "observes"),
     "pictures": ("Picture", "draw"),
@@ -80,7 +87,8 @@ _HOMES = {
     "testing.machine": ("machine",),
 }
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
-_MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "strategies": "strategies"}
+# `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.
+_MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "strategies": "strategies", "plots": "plots"}
 
 _install_old_paths()
 

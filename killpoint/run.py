@@ -7,25 +7,28 @@ moment, when asked what the hosts were at that moment.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import cached_property
 from html import escape
 from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
+from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .explore.catalog import UnknownScenarioError, find_scenario
+from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning
 from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .pictures import Picture, draw
 from .properties.graph import causal_past, causal_words, history_graph
-from .properties.history import History, Outcome, Value
+from .properties.graph_check import GraphCheck
+from .properties.history import History
 from .properties.linearizability import Linearizable
 from .properties.output import write_whole
 from .properties.verdict import Evidence, Verdict
 from .report.past import fault_events, past_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
-from .report.text import operations_table, run_lines, timeline_lines, verdict_lines
+from .report.text import run_lines, timeline_lines, verdict_lines
 from .sim import codec
 from .sim.codec import Failure, Filed
 from .sim.debugging import ignoring_breakpoints
@@ -33,7 +36,6 @@ from .sim.record import Record
 from .sim.scenario import Scenario
 from .sim.schedule import Schedule
 from .sim.session import Session, run
-from .sim.trace import TraceEvent
 from .tables import Table
 
 if TYPE_CHECKING:
@@ -133,16 +135,21 @@ class Run:
         """Invocations, completions, observations and incidents."""
         return self.record.history
 
-    @property
-    def trace(self) -> tuple[TraceEvent, ...]:
-        """Every event with its cause."""
+    @cached_property
+    def trace(self) -> Trace:
+        """Every event with its cause: a tuple that is displayed as a table."""
         assert self.record.trace is not None
-        return self.record.trace
+        return Trace(self.record.trace)
 
     @property
     def operations(self) -> Table:
         """What clients did, one row per operation."""
-        return Table(operations_table(self.history), answers=_answers)
+        return operation_table(self.history)
+
+    @property
+    def faults(self) -> Table:
+        """The faults with their start and end, one row each."""
+        return fault_table(self.record)
 
     @property
     def digest(self) -> str:
@@ -150,9 +157,9 @@ class Run:
         return self.record.digest
 
     @property
-    def verdicts(self) -> tuple[Verdict, ...]:
-        """What each property says."""
-        return self.record.verdicts
+    def verdicts(self) -> Verdicts:
+        """The verdict of each property: a tuple that is displayed as a table."""
+        return Verdicts(self.record.verdicts)
 
     @property
     def failure(self) -> Verdict | None:
@@ -247,6 +254,11 @@ class Run:
         """The history graph of operations and events, networkx's.  Made anew each time; half a second the first time."""
         return history_graph(self.history.operations, self.trace)
 
+    @property
+    def graph_check(self) -> GraphCheck | None:
+        """The first violation as the history graph shows it: a cycle or a duplicate.  None if no property failed."""
+        return confirm_on_graph(self.record, self.scenario)
+
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
         """The causal past of everything that the first violation speaks of; None if no property failed.
 
@@ -334,11 +346,6 @@ class Run:
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"
-
-
-def _answers(row: Mapping[str, Value]) -> frozenset[str]:
-    """Where None is an answer: what a read found, say."""
-    return frozenset({"result"}) if row["outcome"] == Outcome.OK else frozenset()
 
 
 def end_of(time: float) -> float:

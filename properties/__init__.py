@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from .common import Converges, NoCrash, NoDuplicates
     from .containers import FifoQueue, PriorityQueue, Stack
     from .counter import Counter
+    from .graph_cycles import find_cycle
+    from .graph_properties import GraphProperty, Violation, graph_property, ordered_pairs
     from .history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Operation, Outcome, Value
     from .isolation import Isolation
     from .ledger import IssuanceLedger
@@ -69,6 +71,7 @@ __all__ = [
     "Evidence",
     "FencedMutex",
     "FifoQueue",
+    "GraphProperty",
     "GrowSet",
     "History",
     "HistoryError",
@@ -116,6 +119,10 @@ __all__ = [
     "Value",
     "Verdict",
     "VersionedRegister",
+    "Violation",
+    "find_cycle",
+    "graph_property",
+    "ordered_pairs",
     "verdict_of",
 ]
 
@@ -124,6 +131,8 @@ _HOMES = {
     "common": ("Converges", "NoCrash", "NoDuplicates"),
     "containers": ("FifoQueue", "PriorityQueue", "Stack"),
     "counter": ("Counter",),
+    "graph_cycles": ("find_cycle",),
+    "graph_properties": ("GraphProperty", "Violation", "graph_property", "ordered_pairs"),
     "history": ("Complete", "Event", "History", "HistoryError", "Incident", "Invoke", "Observe", "Operation", "Outcome", "Value"),
     "isolation": ("Isolation",),
     "ledger": ("IssuanceLedger",),

@@ -15,6 +15,7 @@ import msgspec
 
 from ..properties.consistency import GUARANTEES, BoundedStaleness, KAtomic, Regular, Safe, SequentiallyConsistent, SessionGuarantee
 from ..properties.garbage import settled
+from ..properties.graph_properties import GraphProperty
 from ..properties.guard import guarded
 from ..properties.history import History, Operation
 from ..properties.independent import Independent, keyed
@@ -77,7 +78,7 @@ class Examined(NamedTuple):
 
 def check(
     history: History | Recorder | str | Path,
-    model: str | Specification,
+    model: str | Specification | GraphProperty,
     timeout: float | None = 60.0,
     *,
     isolation: str | None = None,
@@ -90,6 +91,7 @@ def check(
     """Decide whether a history, or the one in a file, is right for a model, in at most about `timeout` seconds (None: no limit).
 
     The model is one of those that `killpoint check --list` names, or a specification: `"register"` or `Register()`.
+    It can also be a function of the history graph (`graph_property`).
     For a sequential specification that means linearizable, or what `consistency` says (one of `CONSISTENCY`).  A history of many
     objects, whose values are pairs of key and value, is judged key by key; the verdict's name says so.  A `set` whose only question
     is a read of all elements is a `grow-set`.  Where operations of a lock name no client, their process is it.  A model may be a
@@ -114,6 +116,11 @@ def check(
     if not isinstance(history, History | str | Path):
         what = f"a history is a History, a Recorder or the path of a file, and not a {type(history).__name__}"
         raise TypeError(f"{what}: History([Invoke(...), Complete(...), ...]) makes one, or record one with a Recorder")
+    if isinstance(model, GraphProperty):
+        if options or isolation or consistency:
+            raise UnknownModelError(f"the graph property {model.name} takes no options, isolation level or consistency")
+        read = history if isinstance(history, History) else read_history(history, told, gaps=gaps, ignored=ignored)
+        return _on_graph(read, model, timeout)
     if not isinstance(model, str):
         if options or isolation:
             raise UnknownModelError(f"{guarded(model).name} takes no options here: give them to it when it is made")
@@ -122,6 +129,18 @@ def check(
     words = {name: value if isinstance(value, str) else msgspec.json.encode(value).decode() for name, value in (options or {}).items()}
     question = Question.of(model, isolation, consistency, words)
     return examine(history, question, timeout, gaps=gaps, ignored=ignored, told=told).verdict
+
+
+def _on_graph(history: History, prop: GraphProperty, timeout: float | None) -> Verdict:
+    """Return the verdict of a graph property, or `unknown` if it takes longer than `timeout` seconds."""
+    if not history.operations:
+        raise ReadError("there is no operation in this history, so there is nothing to check", IN_MEMORY)
+    try:
+        with Limits(timeout):
+            return prop.check(history)
+    except Interrupted as stop:
+        stop.heard = True
+        return Verdict(prop.name, Status.UNKNOWN, str(stop))
 
 
 def examine(

@@ -328,4 +328,5 @@ def _plain_failure(campaign: _Campaign, finding: Finding | Saved) -> dict[str, o
         "shrinking_seconds": finding.seconds,
         "confirmed": finding.confirmation.same,
         "confirmation": finding.confirmation.words,
+        "graph_check": None if finding.graph_check is None else finding.graph_check.status,
     }
