@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
+from textwrap import shorten
 from typing import Literal
 
 from .common import NoDuplicates
@@ -20,6 +21,8 @@ from .selectors import results_of
 from .verdict import Evidence, Property, Status, Verdict
 
 __all__ = ["GraphCheck", "check_on_graph", "find_duplicate"]
+
+WIDTH = 120
 
 
 @dataclass(frozen=True, repr=False)
@@ -119,10 +122,10 @@ def find_duplicate(graph: HistoryGraph, prop: NoDuplicates) -> Counterexample | 
         source = part.nodes[node][node[0]]
         if isinstance(source, Operation):
             places.append(f"{source.process} {source.function}")
-            lines.append(source.describe())
+            lines.append(shorten(source.describe(), WIDTH))
         else:
             places.append(f"{prop.observed} of {source.host}")
-            lines.append(f"{source.host} observed {prop.observed}={render(source.detail[prop.observed])}")
+            lines.append(shorten(f"{source.host} observed {prop.observed}={render(source.detail[prop.observed])}", WIDTH))
     return Counterexample("duplicate", f"the duplicate {render(item)} in {' and '.join(places)}", tuple(lines), part)
 
 

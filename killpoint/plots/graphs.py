@@ -20,9 +20,9 @@ from matplotlib.text import Text
 from ..properties.graph import HistoryGraph, Node, event_words, operations_of
 from ..properties.graph_check import GraphCheck
 from ..properties.graph_cycles import Counterexample
-from ..properties.history import Operation, clients_of
+from ..properties.history import Operation, clients_of, render
 from ..properties.verdict import Verdict
-from ..report.wording import call_text, result_text, short
+from ..report.wording import call_text, short
 from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 
 __all__ = ["graph"]
@@ -87,6 +87,8 @@ def graph(
     ax.grid(axis="y", alpha=0.25, linewidth=0.5)
     boxes = {node: _draw_node(ax, place, drawn.nodes[node], marked=node in marked) for node, place in places.items()}
     legend = _draw_edges(ax, edges, places, boxes)
+    for node, place in places.items():  # again, so that an arrow passes behind the nodes in its way
+        _draw_node(ax, place, drawn.nodes[node], marked=node in marked).set_zorder(5)
     if legend:
         ax.legend(handles=legend, loc="upper center", bbox_to_anchor=(0.5, 0.0), ncols=5, frameon=False, fontsize="small")
     if isinstance(source, Counterexample):
@@ -133,7 +135,8 @@ def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]
 def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, marked: bool) -> Text:
     operation: Operation | None = data.get("operation")
     if operation is not None:
-        end = result_text(operation.argument, operation.result) if operation.ok else str(operation.outcome)
+        answered = operation.ok and (operation.result is not None or operation.argument is None or operation.function in ("read", "get"))
+        end = render(operation.result) if answered else str(operation.outcome)
         lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
         color = OUTCOMES[operation.outcome]
     else:
@@ -167,8 +170,9 @@ def _draw_edges(
             ax.annotate("", (0.8, 1.25), (0.2, 1.25), xycoords=boxes[source], arrowprops=arrow)
             continue
         # Bend an edge that would cross the nodes of its row, that points backwards, or that shares its ends with another edge.
-        straight = x < to_x and (y != to_y or to_x == x + 1)
-        bend = (0.0 if straight else 0.45 / abs(to_x - x) ** 0.5) + 0.3 * parallel[source, target] / abs(to_x - x) ** 0.5
+        blocked = y == to_y and any(row == y and x < column < to_x for column, row in places.values())
+        bend = (0.5 * (blocked or to_x < x) + 0.3 * parallel[source, target]) / abs(to_x - x)
+        bend = -bend if to_x < x and y < to_y else bend
         parallel[source, target] += 1
         arrow |= {"connectionstyle": f"arc3,rad={bend}", "shrinkA": 1, "shrinkB": 2}
         ends = {"patchA": boxes[source].get_bbox_patch(), "patchB": boxes[target].get_bbox_patch()}
