@@ -191,7 +191,7 @@ def subgraph_of(graph: HistoryGraph, nodes: Iterable[Node]) -> HistoryGraph:
 def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     """Write a history graph, or any networkx graph derived from one, as GraphML.  The file is replaced atomically.
 
-    Unlike `networkx.write_graphml`, this gives every edge an id of its own, which tools such as Gephi require.
+    Unlike `networkx.write_graphml`, this gives every edge an id of its own, as the GraphML format demands.
 
     Raises:
         OSError: the file cannot be written.

@@ -1,7 +1,7 @@
 """Draw a history graph.
 
-Each client or host is a row.  Nodes are placed from left to right in the order in which they began, without regard to the time between
-them.  So most edges point to the right, and an edge that closes a cycle points to the left.
+Each client or host is a row.  A node is placed to the right of the earlier nodes that share its row or an edge with it.  So most edges point
+to the right, and an edge that closes a cycle points to the left.  Distances do not show time.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def graph(
     marked = {*_highlighted(highlight), *(node for node, data in drawn.nodes(data=True) if data.get("violation"))}
     places, rows = _layout(drawn)
     columns = 1 + max((x for x, _y in places.values()), default=0)
-    width = 1.75 if columns <= 5 else 1.15
+    width = 1.75 if columns <= 5 else 1.35
     ax = axes(ax, height=1.5 + 0.85 * max(len(rows), 1), width=max(6.0, 1.5 + width * columns))
     ax.set(xlim=(-0.6, columns - 0.4), ylim=(max(len(rows), 1) - 0.3, -0.9), xticks=[])
     ax.set_yticks(range(len(rows)), [label(row, 16) for row in rows])
@@ -129,7 +129,13 @@ def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]
         else:
             order.append((data["event"].index, 0, data["event"].host or "world", node))
     rows = sorted({row for _index, _rank, row, _node in order}, key=lambda name: (name[:1], len(name), name))
-    return {node: (column, rows.index(row)) for column, (_index, _rank, row, node) in enumerate(sorted(order))}, rows
+    places: dict[Node, tuple[int, int]] = {}
+    last: dict[str, int] = {}
+    for _index, _rank, row, node in sorted(order):
+        neighbors = (places[other][0] for other in nx.all_neighbors(drawn, node) if other in places)
+        last[row] = 1 + max([last.get(row, -1), *neighbors])
+        places[node] = last[row], rows.index(row)
+    return places, rows
 
 
 def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, marked: bool) -> Text:

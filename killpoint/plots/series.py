@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
@@ -14,6 +13,7 @@ from matplotlib.patches import Patch
 from ..analysis.frames import frame
 from ..analysis.run_tables import OPERATIONS, SKIPPED, operation_table, skipped_table
 from ..properties.history import History, Incident
+from ..report.incidents import bands_of
 from ..run import Run
 from ..sim.record import Record
 from .style import RED, label
@@ -24,11 +24,6 @@ if TYPE_CHECKING:
 __all__ = ["Series", "Span", "series_of", "shade", "spans_of"]
 
 SHADES = ("#E15759", "#76B7B2", "#B07AA1", "#EDC948", "#59A14F", "#9C755F", "#4E79A7", "#FF9DA7", "#F28E2B", "#BAB0AC")
-
-ENDINGS = {"restart": ("kill", "power-loss", "crash", "exit"), "resume": ("pause",), "heal": ("cut", "partition"), "start": ("kill",)}
-"""The incidents that end a fault in a recorded history, and the incidents that they end."""
-
-NOT_FAULTS = frozenset({"strike", "calm", "escape", "add"})
 
 
 class Span(NamedTuple):
@@ -76,29 +71,15 @@ def series_of(source: Run | Record | History) -> Series:
 
 
 def spans_of(history: History, end: float) -> list[Span]:
-    """Pair the incidents of a recorded history into faults.
-
-    `stop` ends `start`, `stop-X` ends `start-X`, and `ENDINGS` lists the other pairs.  Jepsen records the invocation and the completion of
-    each, so a start that repeats while its fault is active is ignored.  Any other incident is a fault without a duration.
-    """
-    spans: list[Span] = []
-    active: dict[tuple[str, str | None], float] = {}
-    incidents = [event for event in history if isinstance(event, Incident) and event.kind not in NOT_FAULTS]
-    # `start` begins a fault if the history also has `stop`.  Otherwise it starts a process.
-    endings = {kind: ended for kind, ended in ENDINGS.items() if kind != "start" or all(event.kind != "stop" for event in incidents)}
-    lasting = {kind for ended in ENDINGS.values() for kind in ended}
-    for event in incidents:
-        ended = endings.get(event.kind) or ((f"start{event.kind[4:]}",) if re.match(r"stop(-|$)", event.kind) else ())
-        if ended:
-            keys = [key for key in active if key[0] in ended and (key[1] == event.host or None in (key[1], event.host))]
-            spans += [Span(key[0], active.pop(key), event.time) for key in keys]
-        elif event.kind in lasting or re.match(r"start(-|$)", event.kind):
-            active.setdefault((event.kind, event.host), event.time)
-        else:
-            spans.append(Span(event.kind, event.time, event.time))
-    spans += [Span(kind, start, end) for (kind, _host), start in active.items()]
-    named = (span._replace(kind="nemesis" if span.kind == "start" else span.kind.removeprefix("start-")) for span in spans)
-    return sorted(named, key=lambda span: span.start)
+    """Return the faults of a recorded history.  They are the bands that `killpoint.draw` shows, named by kind."""
+    hosts = {event.host for event in history if isinstance(event, Incident)}
+    spans = []
+    for start, until, text in bands_of(history):
+        kind = next((word for word in text.split() if word not in hosts), text)
+        if text.startswith(("no messages between ", "nothing from ")):
+            kind = "partition"
+        spans.append(Span("nemesis" if kind == "start" else kind.removeprefix("start-"), start, end if until is None else until))
+    return spans
 
 
 def shade(ax: Axes, series: Series) -> list[Artist]:

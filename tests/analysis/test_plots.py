@@ -98,9 +98,11 @@ def test_a_plot_without_data_says_so(plot, ax: Axes) -> None:
 
 
 def test_the_faults_of_a_recorded_history_are_paired() -> None:
-    kinds = ["start", "start", "stop", "stop", "kill", "bump", "restart", "start-partition"]
+    kinds = ["start", "start", "stop", "stop", "pause", "bump", "resume", "start-partition"]
     history = History(Incident(number, float(number), kind) for number, kind in enumerate(kinds))
-    assert spans_of(history, 9.0) == [("nemesis", 0, 2), ("kill", 4, 6), ("bump", 5, 5), ("partition", 7, 9)]
+    assert spans_of(history, 9.0) == [("nemesis", 0, 2), ("pause", 4, 6), ("bump", 5, 5), ("partition", 7, 9)]
+    cut, kill = Inject(0.5, faults.Partition(target="n3", duration=0.25)), Inject(1.0, faults.Kill(target="n3", duration=0.5))
+    assert spans_of(scripted(Standby, cut, kill).history, 9.0) == [("partition", 0.5, 0.75), ("down", 1.0, 1.5)]
 
 
 def test_a_counterexample_is_drawn_with_its_cycle(ax: Axes) -> None:
