@@ -103,6 +103,7 @@ def test_an_issuance_cluster_loses_nothing_when_its_leader_is_killed_between_two
     real = run_for_real(Schedule("civictrust", 1, actions), scenario, tmp_path, reference="civictrust")
     assert [(verdict.name, verdict.reason) for verdict in real.verdicts if verdict.status is not Status.VALID] == []
     assert [strike.effect for strike in real.strikes] == ["struck"]
+    assert real.strikes[0].ended > real.strikes[0].time
     assert [op.outcome.value for op in real.history.operations if op.function == "issue"] == ["ok", "ok"]
 
 
