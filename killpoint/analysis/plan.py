@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from ..explore.generate import generate
+from ..explore.generate import Generated, generate_named
+from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.schedule import Schedule
 from ..sim.session import run
 from ..tables import Table
 from .failovers import FAILOVERS, failover_table
@@ -27,7 +27,7 @@ Rows: TypeAlias = Mapping[str, list[dict[str, Value]]]
 
 COLUMNS = {
     "runs": (
-        *("status", "failed", "property", "kind", "reason", "budget"),
+        *("status", "failed", "property", "kind", "reason", "nemesis", "nemeses", "budget"),
         *("faults", "operations", "ok", "skipped", "duration", "events", "digest"),
     ),
     "operations": OPERATIONS,
@@ -47,24 +47,27 @@ class Plan:
     seed: int
     mutant: str | None
     budget: str | None
+    nemesis: str | NemesisLike | None
     load: Load | None
 
-    def schedule(self, number: int) -> Schedule:
-        """Return the schedule of a run."""
-        schedule = generate(self.scenario, self.seed, number, mutant=self.mutant, budget=self.budget).replace(scenario=self.reference)
-        return schedule if self.load is None else self.load.apply(schedule, self.scenario)
+    def generate(self, number: int) -> Generated:
+        """Return the schedule of a run and the names of its nemeses."""
+        schedule, nemeses = generate_named(self.scenario, self.seed, number, mutant=self.mutant, budget=self.budget, nemesis=self.nemesis)
+        schedule = schedule.replace(scenario=self.reference)
+        return Generated(schedule if self.load is None else self.load.apply(schedule, self.scenario), nemeses)
 
     def rows(self, number: int) -> Rows:
         """Execute a run and return its rows.  An exception gets a note that names the run."""
         try:
-            record = run(self.schedule(number), self.scenario)
+            schedule, nemeses = self.generate(number)
+            record = run(schedule, self.scenario)
         except Exception as error:
             error.add_note(f"Raised in run {number} of the sample with seed={self.seed}.")
             raise
         kind = self.scenario.mutant(self.mutant).fitted(record.schedule.settings)
         skipped = skipped_table(record)
         tables = {
-            "runs": Table([self._summary(record, len(skipped))]),
+            "runs": Table([self._summary(record, nemeses, len(skipped))]),
             "operations": operation_table(record.history),
             "faults": fault_table(record),
             "verdicts": Verdicts(record.verdicts).table(),
@@ -73,7 +76,7 @@ class Plan:
         }
         return {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
 
-    def _summary(self, record: Record, skipped: int) -> dict[str, Value]:
+    def _summary(self, record: Record, nemeses: tuple[str, ...], skipped: int) -> dict[str, Value]:
         operations = record.history.operations
         # The verdict that decides the status: the first violation, or else the first undecided property.
         worst = next((verdict for verdict in record.verdicts if verdict.status is record.status != "valid"), None)
@@ -84,6 +87,8 @@ class Plan:
             "property": name,
             "kind": kind,
             "reason": reason,
+            "nemesis": next(iter(nemeses), None),
+            "nemeses": ", ".join(nemeses),
             "budget": record.schedule.budget,
             "faults": sum(strike.struck for strike in record.strikes),
             "operations": len(operations),

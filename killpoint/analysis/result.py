@@ -26,7 +26,7 @@ class Sample:
     """Many runs of one scenario as pandas data frames.  Every frame has a `run` column, and times are in virtual seconds.
 
     Attributes:
-        runs: One row for each run: its status, the property that decided it, counts, and the settings drawn.
+        runs: One row for each run: its status, the property that decided it, its nemeses, counts, and the settings drawn.
         operations: One row for each client operation, with its `latency`.
         faults: One row for each fault, with its `start` and `end`.  `effect` is `struck` if it took effect.
         verdicts: One row for each run and property.
@@ -80,7 +80,7 @@ class Sample:
         number = _run_number(row)
         if number not in self._digests:
             raise LookupError(f"the sample has no run {number}; its {counted(len(self._digests), 'run')} are listed in `runs`")
-        record = run(self._plan.schedule(number), self.scenario, trace=True)
+        record = run(self._plan.generate(number).schedule, self.scenario, trace=True)
         if record.digest != self._digests[number]:
             cause = "The scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
             warnings.warn(f"run {number} differs from the sampled run. {cause}.", RuntimeWarning, stacklevel=2)

@@ -7,6 +7,8 @@ from math import inf
 from numbers import Integral, Real
 
 from ..explore.catalog import find_scenario, reference_to, with_faults
+from ..explore.generate import check_nemesis
+from ..explore.nemeses.base import NemesisLike
 from ..report.wording import clean
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.validation import validated
@@ -31,6 +33,7 @@ def sample(
     mutant: str | None = None,
     budget: str | None = None,
     faults: str | None = None,
+    nemesis: str | NemesisLike | None = None,
     load: float | None = None,
     clients: int | None = None,
     duration: float | None = None,
@@ -49,13 +52,14 @@ def sample(
         mutant: The name of a planted bug.
         budget: `quorum-safe` or `unlimited`.  By default each schedule draws its own.
         faults: Kinds of fault to use in place of the scenario's, separated by commas, or `all`.
+        nemesis: A nemesis to use in place of the scenario's, or names separated by commas.
         load: Calls per virtual second.  Replaces the generated calls with evenly spaced ones, until 2 s after the last fault is due to end.
         clients: The number of clients that share the load.  The default is one for every 4 calls per second, and at least the scenario's.
         duration: The least number of virtual seconds for which the load lasts.
         progress: Whether to show a progress line.
 
     Raises:
-        ValueError: an argument is out of range, or the scenario is not well formed.
+        ValueError: an argument is out of range, the scenario is not well formed, or a named nemesis does not apply to it.
         UnknownScenarioError: no scenario has this name.
         AuthorError: a property or a fault of the scenario raised an exception.  A note names the run.
         WorkerError: a worker process died.
@@ -68,11 +72,14 @@ def sample(
     if budget not in BUDGETS:
         raise ValueError(f"budget is 'quorum-safe' or 'unlimited', not {budget!r}")
     kind, reference = _resolve(scenario, mutant)
-    plan = Plan(with_faults(kind, faults), reference, _whole("seed", seed, least=0), mutant, budget, _load(load, clients, duration))
+    kind = with_faults(kind, faults)
+    plan = Plan(kind, reference, _whole("seed", seed, least=0), mutant, budget, nemesis, _load(load, clients, duration))
+    if isinstance(nemesis, str):
+        check_nemesis(kind, nemesis, mutant=mutant)
     results: list[Rows] = []
     meter = Progress(clean(kind.label()), runs, shown=progress)
     with closing(meter), suppress(KeyboardInterrupt), interruptible() as stop:
-        plan.schedule(0)  # calibrate the generator once, before workers are forked
+        plan.generate(0)  # calibrate the generator once, before workers are forked
         with closing(execute(plan, runs, jobs, stop)) as finished:
             for rows in finished:
                 results.append(rows)

@@ -16,7 +16,7 @@ from killpoint import Client, Sample, operation, sample
 from killpoint.analysis import sampling, statistics
 from killpoint.analysis.progress import Progress
 from killpoint.analysis.workers import WorkerError
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import generate, generate_named
 from killpoint.properties import graph_property
 from killpoint.sim.monitoring import PropertyError
 from killpoint.sim.session import run
@@ -61,6 +61,14 @@ def test_any_row_leads_back_to_its_run(sampled: Sample) -> None:
         sampled.run(20)
     with pytest.raises(TypeError, match="a row with a `run` column"):
         sampled.run(row[["start"]])
+
+
+def test_a_nemesis_can_be_chosen_and_each_run_names_its_own(sampled: Sample) -> None:
+    assert sampled.runs["nemeses"].tolist() == [", ".join(generate_named(Volatile, 3, number).nemeses) for number in range(20)]
+    assert sampled.runs["nemesis"].nunique() > 1
+    chosen = sample(Volatile, runs=5, nemesis="poisson", progress=False)
+    assert set(chosen.runs["nemesis"]) == {"poisson"}
+    assert chosen.run(4).schedule.actions == generate(Volatile, 0, 4, nemesis="poisson").actions
 
 
 def test_a_run_that_does_not_repeat_gives_a_warning() -> None:
@@ -157,6 +165,7 @@ def test_results_that_cannot_leave_a_worker_say_why() -> None:
         ({"clients": 3}, "Also pass `load`"),
         ({"budget": "big"}, "budget is"),
         ({"mutant": "missing"}, "has no mutant"),
+        ({"nemesis": "leader-churn"}, "does not apply"),
         ({"faults": "flood"}, "no faults of the kind"),
     ],
 )
