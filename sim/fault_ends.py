@@ -32,11 +32,14 @@ class FaultEnds:
     def __init__(self) -> None:
         self._pending: dict[int, int] = {}
         self._times: dict[int, float] = {}
-        self._ending: int | None = None
+        self._ending: tuple[int | None, Fault | None] = None, None
+        """The action whose callback is running, and the fault that was being injected when the callback began."""
 
     def track(self, world: _World, end: Callable[[], None]) -> Callable[[], None]:
         """Wrap a callback that the fault now being injected, or now ending, has registered."""
-        action = world.strike_action if world.striking is not None else self._ending
+        # A fault can end while another is being injected (a heal), and can be injected while another ends (at an injection point).
+        ending, injecting = self._ending
+        action = ending if world.striking is injecting else world.strike_action
         if action is None:
             return end
         self._pending[action] = self._pending.get(action, 0) + 1
@@ -45,7 +48,7 @@ class FaultEnds:
     def _run(self, world: _World, action: int, end: Callable[[], None]) -> None:
         self._pending[action] -= 1
         self._times[action] = world.now
-        outer, self._ending = self._ending, action
+        outer, self._ending = self._ending, (action, world.striking)
         try:
             end()
         finally:

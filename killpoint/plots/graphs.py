@@ -1,7 +1,7 @@
 """Draw a history graph.
 
-Each client or host is a row.  A node is placed to the right of the earlier nodes that share its row or an edge with it.  So most edges point
-to the right, and an edge that closes a cycle points to the left.  Distances do not show time.
+Each client or host is a row.  A node is placed to the right of the earlier nodes that share its row or an edge with it.  So most edges
+point to the right, and an edge that closes a cycle points to the left.  Distances do not show time.
 """
 
 from __future__ import annotations
