@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from hypothesis import Phase
 
 from ..explore.finding import being_shrunk, file_name, found, save
+from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.retold import retold
 from ..explore.shrink import Shrinker
 from ..report.text import conditions_text, failing_lines, run_lines, schedule_lines
@@ -63,6 +64,7 @@ def report_steps(
     else:
         schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
     if violated and isinstance(run, Record):
+        schedule += graph_lines(confirm_on_graph(run, kind.scenario))
         lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *_commands(config, path, again)]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)
     error.add_note("\n".join([*schedule, *_commands(config, path, again)]))
