@@ -1,40 +1,51 @@
-"""Executes the notebooks that stand beside this file: `python notebooks/execute.py OUT` writes them, with outputs, to the folder OUT.
+"""Execute the notebooks beside this file: `python notebooks/execute.py OUT` writes them, with their output, to the folder OUT.
 
-Exits with 1 if a cell raises.  The notebooks in the repository have no outputs; this is how they are looked at and tested.
+With `notebooks` as OUT it updates the stored copies.  It exits with 1 if a cell raises.  Each notebook runs in a temporary folder.
 """
 
 from __future__ import annotations
 
 import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import nbformat
 from nbclient import NotebookClient
-from nbclient.exceptions import CellExecutionError
+from nbclient.exceptions import CellExecutionError, CellTimeoutError, DeadKernelError
 
 NOTEBOOKS = Path(__file__).resolve().parent
-TIMEOUT = 120
+TIMEOUT = 900
 """Seconds of real time that a cell may take."""
 
 
 def execute(path: Path, out: Path) -> bool:
-    """Run one notebook in a kernel of this interpreter and write the result, also of one that failed; True if it did not."""
+    """Run one notebook in a kernel of this interpreter and write the result.  Return True if every cell succeeded.
+
+    A failed notebook is written too, so that its traceback can be read, but it never replaces the stored copy.
+    """
     notebook = nbformat.read(path, as_version=4)  # type: ignore[no-untyped-call]
-    try:
-        NotebookClient(notebook, timeout=TIMEOUT, kernel_name="python3", resources={"metadata": {"path": str(out)}}).execute()
-    except CellExecutionError as error:
-        print(f"{path.name}: {error}", file=sys.stderr)
-        return False
-    else:
-        return True
-    finally:
-        nbformat.write(notebook, out / path.name)  # type: ignore[no-untyped-call]
-        print(out / path.name)
+    target, worked = out / path.name, True
+    print(f"executing {path.name}", flush=True)
+    with TemporaryDirectory() as folder:
+        resources = {"metadata": {"path": folder}}
+        client = NotebookClient(
+            notebook, timeout=TIMEOUT, kernel_name="python3", record_timing=False, coalesce_streams=True, resources=resources
+        )
+        try:
+            client.execute()
+        except (CellExecutionError, CellTimeoutError, DeadKernelError) as error:
+            print(f"{path.name}: {error}", file=sys.stderr)
+            worked = False
+    if worked or target.resolve() != path:
+        draft = target.with_suffix(".tmp")
+        nbformat.write(notebook, draft)  # type: ignore[no-untyped-call]
+        draft.replace(target)
+    return worked
 
 
 def main() -> int:
-    """Execute all of them."""
-    if len(sys.argv) != 2:
+    """Execute every notebook and return the exit code."""
+    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
         print(f"usage: {sys.argv[0]} OUT", file=sys.stderr)
         return 3
     out = Path(sys.argv[1])

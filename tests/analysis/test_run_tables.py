@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 from analysis_scenarios import ELECTION, Standby, Volatile, lost_write, scripted
 
-from killpoint import Boundary, Call, Inject, faults
+from killpoint import Boundary, Call, Cluster, Inject, faults
 from killpoint.analysis.failovers import failover_table
 from killpoint.properties import History, Observe
 from killpoint.properties.graph import graph_of, write_graphml
@@ -40,6 +40,18 @@ def test_a_fault_at_an_injection_point_lasts_from_when_it_is_injected() -> None:
     assert injected["start"] > 0.5
     assert injected["end"] == injected["start"] + 0.25
     assert (waiting["effect"], waiting["start"], waiting["end"]) == ("never-reached", None, None)
+
+
+def test_a_scripted_fault_ends_when_the_script_ends_it() -> None:
+    cluster = Cluster(Standby)
+    cluster.kill("n3")
+    cluster.inject(faults.Swizzle(targets=("n1", "n2"), duration=5.0))
+    cluster.advance(0.25)
+    cluster.restart("n3")
+    cluster.advance(0.25)
+    cluster.heal()
+    ends = {row["fault"]: row["end"] for row in cluster.finish().faults}
+    assert ends == {"kill": 0.25, "swizzle": 0.5, "restart": 0.25, "heal": 0.5}
 
 
 def test_a_fault_that_outlasts_a_violation_has_no_end() -> None:

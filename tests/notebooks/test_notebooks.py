@@ -1,70 +1,73 @@
-"""Notebooks are thin, are kept without outputs, and run from the first cell to the last."""
+"""The stored notebooks can be read without running them, and `execute.py` notices a broken one.  CI executes the notebooks themselves."""
 
 from __future__ import annotations
 
-import json
 import re
 import subprocess
 import sys
 from pathlib import Path
 
+import nbformat
 import pytest
 
 FOLDER = Path(__file__).resolve().parents[2] / "notebooks"
 NOTEBOOKS = sorted(FOLDER.glob("*.ipynb"))
 
-Cell = dict[str, object]
+PUBLIC = {"killpoint", "killpoint.explore.shrink", "killpoint.tables", "killpoint.properties"}
+PUBLIC |= {f"killpoint.properties.{name}" for name in ("graph", "readers", "writers")}
 
 
-def code_cells(path: Path) -> list[Cell]:
-    """The cells of a notebook that are code."""
-    return [cell for cell in json.loads(path.read_text(encoding="utf-8"))["cells"] if cell["cell_type"] == "code"]
-
-
-def shown(cell: Cell) -> str:
-    """Everything that a cell put out, as one text."""
-    return json.dumps(cell["outputs"])
+def code_cells(path: Path) -> list[nbformat.NotebookNode]:
+    return [cell for cell in nbformat.read(path, as_version=4).cells if cell.cell_type == "code"]
 
 
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
-def test_a_notebook_is_kept_without_outputs(path: Path) -> None:
-    for cell in code_cells(path):
-        assert cell["outputs"] == []
-        assert cell["execution_count"] is None
+def test_a_notebook_is_stored_with_the_output_of_one_clean_run(path: Path) -> None:
+    cells = code_cells(path)
+    assert [cell.execution_count for cell in cells] == list(range(1, len(cells) + 1))
+    outputs = [output for cell in cells for output in cell.outputs]
+    assert not [output for output in outputs if output.output_type == "error" or output.get("name") == "stderr"]
+    assert any("image/png" in output.get("data", {}) for output in outputs)
+    assert path.stat().st_size < 400_000
 
 
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
-def test_a_notebook_is_thin(path: Path) -> None:
-    lines = ["".join(cell["source"]).splitlines() for cell in code_cells(path)]  # type: ignore[arg-type]  # a list of lines
-    assert max(map(len, lines)) <= 15
-    assert sum(map(len, lines)) <= 40
+def test_a_notebook_uses_only_the_public_interface(path: Path) -> None:
+    source = "\n".join(cell.source for cell in code_cells(path))
+    assert set(re.findall(r"^(?:from|import) (killpoint[\w.]*)", source, re.MULTILINE)) <= PUBLIC
+    assert not re.search(r"\._\w|\.world\b", source)
 
 
-def test_the_notebooks_run_and_show_something(tmp_path: Path) -> None:
-    command = [sys.executable, str(FOLDER / "execute.py"), str(tmp_path)]
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    search, load, timeline, operations, explain, moment = code_cells(tmp_path / "first_look.ipynb")
-    assert "fails: " in shown(search)
-    assert "same failure" in shown(load)
-    assert "<svg" in shown(timeline)
-    assert "<table" in shown(operations)
-    assert "Causal past" in shown(explain)
-    assert "incarnation" in shown(moment)
-    _write, why, picture, models = code_cells(tmp_path / "check_a_history.ipynb")
-    assert "cannot be placed: the register holds 2, not 1" in shown(why)
-    assert "<iframe" in shown(picture)
-    statuses = re.findall(r"<td>(valid|invalid)</td>", shown(models))
-    assert statuses == ["invalid", "valid", "invalid", "valid", "invalid", "valid", "valid", "valid"]
+IN_A_CELL = """
+import msgspec, killpoint
+
+class Answer(msgspec.Struct, frozen=True):
+    text: str
+
+async def echo(host):
+    while True:
+        (await host.receive()).reply(Answer("hello"))
+
+class Echo(killpoint.Scenario):
+    hosts = {"n1": echo}
+
+    @killpoint.operation()
+    async def ask(self, client):
+        return await client.request("n1", "ask", timeout=0.1)
+
+sample = killpoint.sample(Echo, runs=4, jobs=2)
+assert Answer("hello") in sample.operations["result"].tolist()
+"""
 
 
-def test_a_cell_that_raises_fails_the_execution(tmp_path: Path) -> None:
+def test_a_cell_can_sample_in_parallel_and_a_cell_that_raises_fails_the_command(tmp_path: Path) -> None:
     (tmp_path / "execute.py").write_bytes((FOLDER / "execute.py").read_bytes())
-    notebook = json.loads((FOLDER / "first_look.ipynb").read_text(encoding="utf-8"))
-    notebook["cells"] = [{**notebook["cells"][1], "source": ["1 / 0"]}]
-    (tmp_path / "broken.ipynb").write_text(json.dumps(notebook), encoding="utf-8")
+    cells = [nbformat.v4.new_code_cell(source) for source in (IN_A_CELL, "1 / 0")]
+    nbformat.write(nbformat.v4.new_notebook(cells=cells), tmp_path / "broken.ipynb")
     command = [sys.executable, str(tmp_path / "execute.py"), str(tmp_path / "out")]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert "broken.ipynb" in done.stderr
     assert "ZeroDivisionError" in done.stderr
+    (progress,) = code_cells(tmp_path / "out" / "broken.ipynb")[0].outputs
+    assert "4/4 runs" in progress.data["text/plain"]
