@@ -110,7 +110,7 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
     state = MachineRun()
     printed: list[str] = []
     try:
-        with with_reporter(printed.append):  # here Hypothesis prints the steps instead of adding them to the exception
+        with with_reporter(lambda line: printed.append(str(line))):  # here Hypothesis prints the steps instead of noting them
             failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, blob.encode()))
     except DidNotReproduce as error:
         return None if "completed successfully" in str(error) else "the machine's rules have changed"

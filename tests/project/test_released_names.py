@@ -1,0 +1,32 @@
+"""Every module path and every name in an `__all__` of a released version still imports.
+
+`released_names.txt` has one line per module.  Add to it at each release, and never remove from it.
+"""
+
+import pickle
+import subprocess
+import sys
+from importlib import import_module
+from pathlib import Path
+
+from killpoint.explore.nemeses.leader_pause import LeaderPause
+
+LINES = Path(__file__).with_name("released_names.txt").read_text(encoding="utf-8").splitlines()
+RELEASED = {module: names.split() for module, _, names in (line.partition(":") for line in LINES)}
+
+
+def test_every_released_name_imports():
+    modules = {name: import_module(name) for name in RELEASED}
+    assert [f"{module}.{name}" for module, names in RELEASED.items() for name in names if not hasattr(modules[module], name)] == []
+
+
+def test_an_old_path_gives_the_same_class_by_name_by_star_and_by_pickle():
+    namespace = {}
+    exec("from killpoint.explore.sleepers import *", namespace)
+    assert namespace["Sleepers"] is import_module("killpoint.explore.sleepers").Sleepers is LeaderPause
+    assert pickle.loads(b"ckillpoint.explore.sleepers\nSleepers\n.") is LeaderPause
+
+
+def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
+    code = "from killpoint.explore.machine import PropertyFailedError; from killpoint.explore.generate import LIMPING"
+    assert subprocess.run([sys.executable, "-W", "error", "-c", code], check=False).returncode == 0
