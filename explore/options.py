@@ -60,6 +60,7 @@ class Options:
     seed_source: Literal["killpoint", "hypothesis", "default"] = "killpoint"
     nemesis: str | None = None
     require_sometimes: bool = False
+    fail_on_unknown: bool = False
     statistics: bool = False
     absolute: bool = False
     clusters: list[Any] | None = None

@@ -6,6 +6,7 @@ pytest loads this module into every project of the environment, so it imports no
 
 from __future__ import annotations
 
+import inspect
 import os
 import sys
 from collections.abc import Generator
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import pytest
 
-from .explore.options import PROFILES, Options, as_seed, use
+from .explore.options import PROFILES, Options, as_seed, current, use
 from .orphans import Explored
 from .pytest_summary import PREFIX, write_summary
 
@@ -46,6 +47,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--killpoint-examples", type=int, metavar="N", help="run N schedules per test, whatever else is set")
     add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
     add("--killpoint-require-sometimes", action="store_true", help="fail a test if one of its host.sometimes conditions never holds")
+    add("--killpoint-fail-on-unknown", action="store_true", help="fail a test if a property could not be decided in some run")
     add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
     add("--killpoint-determinism", type=int, default=0, metavar="N", help="also check that N schedules run alike in two processes")
     add("--killpoint-escapes", choices=("error", "warn"), help="what to do if a simulated host reaches the real world (default: error)")
@@ -173,25 +175,47 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest) -> Generator[None, object, object]:
+    """Finish a fixture's clusters after its teardown if it has one, or if it serves several tests."""
+    clusters = current().clusters
+    if clusters is None or (fixturedef.scope == "function" and not inspect.isgeneratorfunction(fixturedef.func)):
+        return (yield)
+    before = len(clusters)
+    own: list[Any] = []
+    request.addfinalizer(lambda: _finish_clusters(own))  # registered first, so it runs after the fixture's own teardown
+    try:
+        return (yield)
+    finally:
+        own += clusters[before:]
+        del clusters[before:]
+
+
+def _finish_clusters(clusters: list[Any]) -> None:
+    __tracebackhide__ = True
+    try:
+        for cluster in clusters:
+            cluster.__exit__(None, None, None)
+    finally:
+        while clusters:
+            clusters.pop().close()
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Finish the clusters that a test function has left open, so that their final checks are not skipped."""
     __tracebackhide__ = True
     clusters = item.stash[_OPTIONS].clusters if _OPTIONS in item.stash else None
     if clusters is None:
         return (yield)
-    clusters.clear()  # those of fixtures may outlive the test
     try:
         yield
-        for cluster in clusters:
-            cluster.__exit__(None, None, None)
     except BaseException as error:
         for cluster in clusters[-1:]:
             cluster.__exit__(type(error), error, None)
-        raise
-    finally:
         while clusters:
             clusters.pop().close()
-    return None
+        raise
+    return _finish_clusters(clusters)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -274,6 +298,7 @@ def _options(item: pytest.Item) -> Options:
         seed_source=_seed_source(config),
         nemesis=config.getoption("killpoint_nemesis"),
         require_sometimes=config.getoption("killpoint_require_sometimes"),
+        fail_on_unknown=config.getoption("killpoint_fail_on_unknown"),
         statistics=config.getoption("hypothesis_show_statistics", False),
         replay=config.getoption("killpoint_replay"),
         corpus=_corpus(config),

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from difflib import SequenceMatcher
+from dataclasses import fields, is_dataclass
+from difflib import SequenceMatcher, get_close_matches
 from weakref import WeakSet
 
 from ..properties.verdict import Property
@@ -24,6 +25,9 @@ UNHARMED = ("name", "minimal")
 """Declarations of which a misspelt one does no harm, while `names` is what anybody may call something of his own."""
 
 NAMES = ("roles", "phases", "keys", "killpoints")
+
+SELECTORS = ("acknowledged", "surviving", "select", "pending")
+"""The fields of built-in properties that may hold the name of an operation."""
 
 _valid: WeakSet[type[Scenario]] = WeakSet()
 
@@ -84,6 +88,7 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
     for name, values in scenario.settings.items():
         if not isinstance(values, Sequence) or isinstance(values, str) or not values:
             yield f"setting {name!r} is a sequence of values to draw from, the simplest first, and not {values!r}"
+    yield from _misnamed_operations([*scenario.properties, *scenario.liveness], list(scenario.operations()))
     for name, spec in scenario.operations().items():
         yield from _about_operation(name, spec.function, tuple(spec.arguments))
 
@@ -129,6 +134,25 @@ def _about_properties(attribute: str, properties: object) -> Iterator[str]:
     for prop in properties:
         if isinstance(prop, type) or not isinstance(prop, Property):
             yield f"`{attribute}` holds {_kind(prop)}, which is no property: it needs a name and start()"
+
+
+def _misnamed_operations(properties: Sequence[object], operations: Sequence[str]) -> Iterator[str]:
+    """Report a built-in property that names an operation which does not exist.  It would check nothing and pass."""
+    for prop in properties:
+        if not type(prop).__module__.startswith("killpoint.properties.") or not is_dataclass(prop):
+            continue
+        given = {field.name: getattr(prop, field.name) for field in fields(prop)}
+        yield from _misnamed_operations(given.get("properties", ()), operations)
+        missing = [name for field in SELECTORS if isinstance(name := given.get(field), str) and name not in operations]
+        functions = sorted(given.get("functions") or ())
+        unchecked = [name for name in operations if name not in functions]
+        # A list of functions may be shared by scenarios that have only some of them, so only a likely typo counts.
+        useless = len(unchecked) == len(operations)
+        missing += [name for name in functions if name not in operations and (useless or get_close_matches(name, unchecked, 1, 0.75))]
+        for name in missing if operations else ():
+            near = get_close_matches(name, operations, 1)
+            hint = f"did you mean {near[0]!r}?" if near else f"there are {', '.join(operations)}"
+            yield f"{type(prop).__name__} names the operation {name!r}, which does not exist; {hint}"
 
 
 def _about_operation(name: str, function: Callable[..., object], arguments: tuple[str, ...]) -> Iterator[str]:

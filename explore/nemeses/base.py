@@ -16,9 +16,10 @@ from itertools import chain, islice
 from typing import Any, TypeAlias
 
 from ...sim.authors import AuthorError, at, told
+from ...sim.fault import Fault
 from ...sim.frames import defined_at
 from ...sim.scenario import ScenarioError
-from ...sim.schedule import Action, Call, Inject
+from ...sim.schedule import Action, Boundary, Call, Inject
 from ...sim.vocabulary import strangers
 from .context import MAX_ACTIONS, Context, NotApplicableError
 
@@ -137,8 +138,10 @@ def _problems(actions: Sequence[Any], ctx: Context) -> Iterator[str]:
         if not isinstance(action, Call | Inject):
             hint = "use `yield from` for a list" if isinstance(action, list) else "use ctx.inject(...) or ctx.call(...)"
             yield f"a {type(action).__name__}, which is not an action: {hint}"
-        elif not 0 <= action.at < 1e9:
-            yield f"an action at {action.at} s, but virtual time starts at 0"
+        elif not isinstance(action.at, int | float) or not 0 <= action.at < 1e9:
+            yield f"an action at {action.at!r}, but virtual time starts at 0 and counts seconds"
+        elif isinstance(action, Inject) and not (isinstance(action.fault, Fault) and isinstance(action.boundary, Boundary | None)):
+            yield f"{action!r}, but Inject takes a time, a Fault and optionally a Boundary"
     for _field, _index, problem in strangers(ctx.header.replace(actions=tuple(actions)), ctx.scenario):
         yield f"an invalid {problem}"
 

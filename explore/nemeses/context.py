@@ -146,10 +146,14 @@ class Context:
         return aim(fault, target or "", duration, lambda each: target is not None and self.place.can_retarget(each))
 
     def inject(
-        self, at: float, tag: str, *, target: str | None = None, duration: float | None = None, boundary: Boundary | None = None
+        self, at: float, tag: str, *, target: str | None = None, duration: float | None = None, boundary: Boundary | str | None = None
     ) -> Inject:
-        """Draw a fault as `fault` does, and inject it at `at` seconds or at the first `boundary` after that time."""
-        return Inject(round(at, 4), self.fault(tag, target=target, duration=duration), boundary)
+        """Draw a fault as `fault` does, and inject it at `at` seconds or at the first `boundary` after that time.
+
+        A string as `boundary` names a kill point, or an event such as `"send"`, of the fault's target.
+        """
+        fault = self.fault(tag, target=target, duration=duration)
+        return Inject(round(at, 4), fault, Boundary(self.place.host_of(fault), boundary) if isinstance(boundary, str) else boundary)
 
     def call(self, at: float, operation: str | None = None, /, *, client: str | None = None, **arguments: Value) -> Call:
         """Draw a call at `at` seconds.  The operation, the client and each argument are drawn if not given.

@@ -46,18 +46,18 @@ class Placement:
             return self._before_sync(at, fault, random)
         if isinstance(fault, Pause) and random.random() < 0.8:
             # A host that is paused between receiving a message and handling it acts on stale information when it resumes.
-            return Inject(at, fault, Boundary(self._host_of(fault), "deliver"))
+            return Inject(at, fault, Boundary(self.host_of(fault), "deliver"))
         chance = random.random()
         if chance < 0.5 or "crash" not in fault.tagged():  # the exact start matters little for a fault that lasts
             return Inject(at, fault)
         if chance < 0.75:
             return self._at_point(at, fault, random)
         point = choose(random, swarm.points)
-        return Inject(at, fault, Boundary(self._host_of(fault), point.event, 1 + min(int(random.expovariate(0.5)), 40)))
+        return Inject(at, fault, Boundary(self.host_of(fault), point.event, 1 + min(int(random.expovariate(0.5)), 40)))
 
     def _before_sync(self, at: float, fault: PowerLoss, random: Random) -> Inject:
         """Make a power loss wait until its target, or any host, has unsynced data."""
-        host = self._host_of(fault)
+        host = self.host_of(fault)
         if host != ANY and self.can_retarget(fault) and random.random() < 0.5:
             host = ANY
             fault = msgspec.structs.replace(fault, target=ANY)
@@ -73,7 +73,7 @@ class Placement:
         ordinal = 1 + min(int(random.expovariate(self._swarm.ordinal_rate)), 40)
         return Inject(at, fault, Boundary(host, point.event, ordinal, phase))
 
-    def _host_of(self, fault: Fault) -> str:
+    def host_of(self, fault: Fault) -> str:
         """Return the fault's target if that is one host or a role, and `any` otherwise."""
         target = getattr(fault, "target", None)
         return target if target in (*self._cast.hosts, *self._cast.roles, *self._cast.outsiders) else ANY

@@ -16,7 +16,7 @@ from ..report.wording import clean
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from .config import NO_SETTINGS, Config, configure
-from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError
+from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
@@ -90,6 +90,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         return failed
     if tally.dead is not None:
         return NothingSucceededError(tally.dead)
+    if "unknown" in config.options.notes and (kind.fail_on_unknown or config.options.fail_on_unknown):
+        return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
     if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):
         names = ", ".join(f'"{clean(name, 80)}"' for name in tally.never_held)
         advice = "run more schedules, or add the faults and calls that lead there"

@@ -28,7 +28,7 @@ from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..sim.session import LINGER, Session, run
 from ..sim.vocabulary import strangers
-from .errors import ClusterError, PropertyFailedError, is_failure
+from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .scripts import is_final_attempt, save_script, script_path
 
 __all__ = ["Cluster", "PendingCall"]
@@ -92,7 +92,8 @@ class Cluster:
     """A running simulation of a scenario.  Virtual time passes only in `call`, `advance` and `run_until`.
 
     The scenario's properties are checked at every event, and the step that violates one raises `PropertyFailedError`.  Leaving the `with`
-    block calls `finish`.  If the block fails, the schedule is saved in `.killpoint/scripts/`::
+    block calls `finish`, and raises a violation again if the block has caught it.  If the block fails, the schedule is
+    saved in `.killpoint/scripts/`::
 
         with Cluster(Store) as cluster:
             cluster.call("put", key="x", value=1)
@@ -144,7 +145,10 @@ class Cluster:
         cluster = cls.__new__(cls)
         cluster._open(scenario, Session.under(schedule, scenario, reference=_reference(scenario)), check=check)
         cluster._reserve_unique(*schedule.actions)
-        cluster._apply(*schedule.actions)
+        try:
+            cluster._apply(*schedule.actions)
+        finally:
+            cluster._unreported = False
         return cluster
 
     def _open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
@@ -158,6 +162,8 @@ class Cluster:
         self._awaited: list[int] = []
         self._record: Record | None = None
         self._closed = False
+        self._unreported = False
+        """True if a step has raised a violation, which the script may have caught and ignored."""
         self._options = current()
         for _field, _index, problem in strangers(session.schedule, scenario.fitted(session.schedule.settings)):
             session.close()
@@ -439,6 +445,7 @@ class Cluster:
 
     def close(self) -> None:
         """Free the simulation without checking anything more."""
+        self._unreported = False
         self._closed = True
         self._session.close()
 
@@ -447,7 +454,8 @@ class Cluster:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         """Finish the run.  If the block has failed, save the schedule and name it in a note on the exception instead."""
-        if self._closed:
+        if self._closed and not (error is None and self._unreported):
+            self._unreported = False
             return
         try:
             if error is None:
@@ -459,7 +467,13 @@ class Cluster:
 
     def _conclude(self) -> None:
         record = self._finish()
-        self._raise_if_violated()
+        try:
+            self._raise_if_violated()
+        finally:
+            self._unreported = False
+        undecided = [verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN]
+        if undecided and self._check and self._saves and self._options.fail_on_unknown:
+            raise UndecidedError("\n".join(map(str, undecided)))
         unreached = [each for each in record.strikes if each.action in self._awaited and not each.struck]
         for strike in unreached if self._check else ():
             raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
@@ -506,6 +520,8 @@ class Cluster:
 
     def _ensure_open(self) -> None:
         if self._closed:
+            if self._unreported:
+                self._raise_if_violated()
             raise ClusterError("this cluster's run is over; start a new Cluster")
 
     def _raise_if_violated(self) -> None:
@@ -513,6 +529,7 @@ class Cluster:
             return
         record = self._finish()
         if record.failure is not None:
+            self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
             if self._saves and is_final_attempt():
                 self.save(path)

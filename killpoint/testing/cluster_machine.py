@@ -62,6 +62,8 @@ class ClusterMachine(BaseMachine):
     def __init_subclass__(cls) -> None:
         """Add the rules that fit the scenario."""
         super().__init_subclass__()
+        if getattr(cls, "nemesis", None) is not None:
+            raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
         if hasattr(cls, "scenario"):
             _install_rules(cls)
 

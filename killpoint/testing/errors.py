@@ -17,6 +17,7 @@ __all__ = [
     "NotDeterministicError",
     "NothingSucceededError",
     "PropertyFailedError",
+    "UndecidedError",
     "is_failure",
 ]
 
@@ -53,6 +54,12 @@ class NotDeterministicError(AssertionError):
 
 class NeverHeldError(AssertionError):
     """A `host.sometimes` condition held in no run, and the test requires that each one does."""
+
+    in_its_own_words = True
+
+
+class UndecidedError(AssertionError):
+    """A property's verdict was `unknown` in some run, and the test requires a decision."""
 
     in_its_own_words = True
 

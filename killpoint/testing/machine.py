@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import dataclasses
 import inspect
 import sys
 from collections import deque
 from collections.abc import Callable
-from functools import wraps
+from functools import cache, wraps
 from typing import Any, ClassVar
 
 import msgspec
@@ -46,6 +47,7 @@ class BaseMachine(RuleBasedStateMachine):
         budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
         examples: The number of schedules, instead of the profile's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
+        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
         tally: The counts of the latest test.
         failing: The unshrunk failing run of the latest test, if Killpoint's shrinker took it.
     """
@@ -55,6 +57,7 @@ class BaseMachine(RuleBasedStateMachine):
     budget: ClassVar[str | None] = None
     examples: ClassVar[int | None] = None
     require_sometimes: ClassVar[bool] = False
+    fail_on_unknown: ClassVar[bool] = False
     reference: ClassVar[str]
     tally: ClassVar[Tally]
     failing: ClassVar[Record | None] = None
@@ -98,6 +101,13 @@ class BaseMachine(RuleBasedStateMachine):
         rules = self._initialize_rules_to_run
         self._later_rules = [each for each in rules if each.function.__name__ != self._opening_rule]
         rules[:] = [each for each in rules if each.function.__name__ == self._opening_rule]
+        for each in self.rules:
+            each.function = _counted(each.function)
+        self.invariants = [dataclasses.replace(each, function=_counted(each.function)) for each in self.invariants]
+        if self._machine_run is not None and self._machine_run.progress is not None:
+            for function in [each.function for each in self.rules] + [each.function for each in self.invariants]:
+                if not function.__module__.startswith(f"{__package__}."):
+                    self._machine_run.progress.steps.setdefault(function.__name__, 0)
 
     @property
     def cluster(self) -> Cluster:
@@ -169,6 +179,23 @@ class BaseMachine(RuleBasedStateMachine):
             first, state.failing = state.failing is None, run
             if first and state.shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
                 raise UnshrunkFailure(run)
+
+
+@cache
+def _counted(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a rule or an invariant, so that the summary can name those that never ran."""
+    if hasattr(function, "is_counted"):
+        return function
+
+    @wraps(function)
+    def wrapped(self: Any, /, **arguments: object) -> Any:
+        state = getattr(self, "_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
+        if state is not None and state.progress is not None:
+            state.progress.steps[function.__name__] += 1
+        return function(self, **arguments)
+
+    wrapped.is_counted = True  # type: ignore[attr-defined]
+    return wrapped
 
 
 def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], None]:
@@ -253,7 +280,8 @@ class ScenarioMachine(BaseMachine):
     def _complete_steps(self) -> None:
         while self._actions:
             self.act()
-            for invariant in self.invariants:
+            # As in Hypothesis, invariants wait for the @initialize rules.  A shrunk example may end before those.
+            for invariant in self.invariants if not self._initialize_rules_to_run else ():
                 if all(precondition(self) for precondition in invariant.preconditions):
                     invariant.function(self)
 
@@ -266,6 +294,7 @@ def machine(
     examples: int | None = None,
     nemesis: str | NemesisLike | None = None,
     require_sometimes: bool = False,
+    fail_on_unknown: bool = False,
 ) -> type[ScenarioMachine]:
     """Return a state machine that explores a scenario.  `TestX = machine(X).TestCase` makes it a test.
 
@@ -276,10 +305,12 @@ def machine(
         examples: The number of schedules, instead of the profile's.
         nemesis: A nemesis, or names separated by commas, instead of the scenario's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
+        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
 
     Raises:
         ScenarioError: the scenario is malformed, or has no such mutant or budget.
     """
     body = {"scenario": scenario, "mutant": mutant, "budget": budget, "examples": examples, "nemesis": nemesis}
-    body |= {"require_sometimes": require_sometimes, "__module__": getattr(scenario, "__module__", "__main__")}
+    body |= {"require_sometimes": require_sometimes, "fail_on_unknown": fail_on_unknown}
+    body["__module__"] = getattr(scenario, "__module__", "__main__")
     return type(f"{getattr(scenario, '__name__', '')}Machine", (ScenarioMachine,), body)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -34,6 +35,8 @@ class Progress:
         """In the format of Hypothesis's engine."""
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
+        self.steps: Counter[str] = Counter()
+        """How often each rule and invariant has run."""
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
@@ -81,7 +84,8 @@ class Progress:
             f"{counted(injected, 'fault')} struck",
             *([f"{counted(undecided, 'verdict')} unknown"] if undecided and not failed else []),
         ]
-        notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join(tally.warnings)}
+        idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
+        notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         if not failed:
             notes["novelty"] = self._novelty_line()
         if undecided and not failed:

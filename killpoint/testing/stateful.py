@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+from binascii import crc32
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,9 +16,10 @@ from typing import TYPE_CHECKING
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
+from hypothesis.core import decode_failure, encode_failure
 from hypothesis.errors import DidNotReproduce
 from hypothesis.internal.conjecture import engine
-from hypothesis.reporting import with_reporter
+from hypothesis.reporting import current_reporter, with_reporter
 from hypothesis.stateful import run_state_machine_as_test
 from hypothesis.statistics import collector
 
@@ -37,7 +39,7 @@ __all__ = ["STEPS", "MachineRun", "StepsFailure", "UnshrunkFailure", "explore_st
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 STEPS = "hypothesis steps"
-"""The note in a schedule file that holds the version of Hypothesis and its encoding of the failing steps."""
+"""The note in a schedule file that holds Hypothesis's version, a checksum of the rules, and the encoded failing steps."""
 
 BATCH = 9
 """From its tenth example on, Hypothesis mutates earlier ones.  About one in six of those repeats a run, and runs are expensive."""
@@ -104,22 +106,33 @@ def explore_stateful(kind: type[BaseMachine], progress: Progress) -> StepsFailur
 
 def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFailure | str | None:
     """Repeat saved steps.  Return their failure, None if they pass, or the reason why they cannot be repeated."""
-    version, _, blob = steps.partition(" ")
+    version, rules, blob = [*steps.split(" "), "", ""][:3]
     if version != hypothesis.__version__:
         return f"they were saved with Hypothesis {version}, and this is {hypothesis.__version__}"
+    if rules != _signature(kind):
+        return "the machine's rules have changed"
     state = MachineRun()
     printed: list[str] = []
     try:
+        # The saved choices end at the failing step.  If that passes now, one more choice tells Hypothesis to end the example.
+        choices = encode_failure([*decode_failure(blob.encode()), True])
         with with_reporter(lambda line: printed.append(str(line))):  # here Hypothesis prints the steps instead of noting them
-            failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, blob.encode()))
+            failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, choices))
     except DidNotReproduce as error:
-        return None if "completed successfully" in str(error) else "the machine's rules have changed"
+        return None if "completed successfully" in str(error) else "the rules now draw other arguments"
     except hypothesis.errors.InvalidArgument as error:
         return f"Hypothesis cannot read them: {error}"
     if failure is None:
         return None
     failure.error.add_note("\n".join(printed))
     return StepsFailure(failure.error, failure.run, steps)
+
+
+def _signature(kind: type[BaseMachine]) -> str:
+    """Return a checksum of the rules' names and arguments.  Saved choices select rules by position, so they need the same ones."""
+    setup = kind.setup_state()
+    rules = sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
+    return f"{crc32(repr(rules).encode()):08x}"
 
 
 def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
@@ -145,30 +158,34 @@ def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings, **marks: 
     except BaseException as error:
         if state.failing is None or not is_failure(error):
             raise
-        return StepsFailure(error, state.failing, _take_steps(error))
+        return StepsFailure(error, state.failing, _take_steps(kind, error))
     finally:
         for name, value in (*before.items(), ("_machine_run", None)):
             setattr(kind, name, value)
     return None
 
 
-def _take_steps(error: BaseException) -> str:
+def _take_steps(kind: type[BaseMachine], error: BaseException) -> str:
     """Remove Hypothesis's advice on `@reproduce_failure` from the notes, since the Replay line replaces it.  Return its encoded steps."""
     notes = getattr(error, "__notes__", [])
     for note in notes:
         if found := _BLOB.search(note):
             notes.remove(note)
-            return f"{found[1]} {found[2]}"
+            return f"{found[1]} {_signature(kind)} {found[2]}"
     return ""
 
 
 @contextmanager
 def _shrinking_limit() -> Iterator[None]:
     """Apply `KILLPOINT_SHRINKING` to Hypothesis's shrinker if it is set."""
-    usual = engine.MAX_SHRINKING_SECONDS
-    if os.environ.get("KILLPOINT_SHRINKING"):
-        engine.MAX_SHRINKING_SECONDS = limit()  # type: ignore[assignment, unused-ignore]
-    try:
+    if not os.environ.get("KILLPOINT_SHRINKING"):
         yield
+        return
+    usual, report = engine.MAX_SHRINKING_SECONDS, current_reporter()
+    engine.MAX_SHRINKING_SECONDS = limit()  # type: ignore[assignment, unused-ignore]
+    stopped = f"Shrinking stopped after {limit():g} s, the limit in KILLPOINT_SHRINKING."
+    try:
+        with with_reporter(lambda line: report(stopped if "more than five minutes" in str(line) else line)):
+            yield
     finally:
         engine.MAX_SHRINKING_SECONDS = usual

@@ -83,6 +83,11 @@ def test_users_write_backgrounds_and_rewrites_too():
         assert {call.client for call in calls} == {"c1"}
 
 
+def test_a_string_names_a_boundary_of_the_faults_target():
+    (action,) = generate(ReplicatedRegister, 1, 0, nemesis=lambda ctx: [ctx.inject(1.0, "crash", target="n2", boundary="send")]).actions
+    assert (action.boundary.host, action.boundary.event) == ("n2", "send")
+
+
 def test_a_nemesis_may_yield_for_ever():
     def endless(ctx):
         at = 0.0
@@ -99,6 +104,7 @@ def test_a_nemesis_may_yield_for_ever():
         (lambda ctx: [ctx.operations(1.0)], "a list, which is not an action: use `yield from`"),
         (lambda ctx: [ctx.fault("cut")], "a Partition, which is not an action"),
         (lambda ctx: [ctx.inject(1.0, "cut", target="n9")], "there is no host or role 'n9'"),
+        (lambda ctx: [Inject(1.0, ctx.fault("cut"), "send")], "Inject takes a time, a Fault and optionally a Boundary"),
         (lambda ctx: [ctx.call(-1.0)], "virtual time starts at 0"),
         (lambda ctx: [ctx.call(1.0, "wirte")], "no operation 'wirte'"),
         (lambda ctx: 1 / 0, r"ZeroDivisionError.*test_explore_nemeses\.py:\d+"),

@@ -60,10 +60,15 @@ def test_a_cluster_that_a_test_leaves_open_is_checked_and_saved(project):
         project,
         "def test_final():\n    Cluster(Stuck).kill('n1')\n"
         "def test_assert():\n    assert Cluster(Correct).call('read') == 1\n"
+        "import pytest\n@pytest.fixture\ndef returned():\n    return Cluster(Stuck)\n"
+        "@pytest.fixture(scope='module')\ndef shared():\n    return Cluster(Stuck)\n"
+        "def test_returned(returned):\n    returned.kill('n1')\n"
+        "def test_shared(shared):\n    shared.kill('n1')\n"
+        "def test_shared_again(shared):\n    shared.advance(1)\n"
         "def test_fine():\n    Cluster(Correct).call('write')\n",
     )
     result = project.runpytest_subprocess()
-    result.assert_outcomes(failed=2, passed=1)
+    result.assert_outcomes(failed=3, passed=3, errors=1)
     result.stdout.fnmatch_lines(["*Progress fails*", "*replay .killpoint/scripts/test_final-*", "*replay .killpoint/scripts/test_assert-*"])
     assert "cluster.py" not in result.stdout.str()
 

@@ -75,15 +75,25 @@ def test_a_kill_waits_for_its_kill_point_and_fails_the_script_if_that_never_come
 
 
 def test_the_step_that_violates_a_property_raises_and_saves_the_schedule():
-    cluster = Cluster(StaleReads)
-    cluster.partition("n3")
-    cluster.call("write", 1)
-    with pytest.raises(PropertyFailedError, match=r"Linearizable\(Register\) fails") as caught:
-        cluster.call("read", "n3")
+    steps = []
+    with pytest.raises(PropertyFailedError, match=r"Linearizable\(Register\) fails") as caught, Cluster(StaleReads) as cluster:
+        steps += [cluster.partition("n3"), cluster.call("write", 1), cluster.call("read", "n3")]
+    assert steps == []
     replayed = killpoint.load(caught.value.path)
     assert (replayed.comparison, replayed.identical) == ("same failure", True)
     with pytest.raises(ClusterError, match="run is over"):
         cluster.advance(1.0)
+
+
+def test_a_violation_that_the_script_catches_is_raised_again():
+    cluster = Cluster(StaleReads)
+    cluster.partition("n3")
+    cluster.call("write", 1)
+    for step in (lambda: cluster.call("read", "n3"), cluster.heal):
+        with pytest.raises(PropertyFailedError):
+            step()
+    with pytest.raises(PropertyFailedError), cluster:
+        pass
 
 
 def test_without_check_the_failing_run_is_returned():

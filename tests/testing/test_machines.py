@@ -16,9 +16,10 @@ import killpoint
 from killpoint import Cluster, ClusterMachine, KillpointWarning, PropertyFailedError, faults, machine
 from killpoint.explore.generate import generate
 from killpoint.explore.options import Options, use
+from killpoint.properties import Compose, Durable, Linearizable, NoDuplicates, Progress, Register
 from killpoint.sim.scenario import ScenarioError
 from killpoint.strategies import schedules
-from killpoint.testing.errors import NeverHeldError
+from killpoint.testing.errors import NeverHeldError, UndecidedError
 
 PLAIN = settings.get_profile("default")
 """The parent of all settings here, so that the profile that Hypothesis loads in CI changes nothing."""
@@ -122,6 +123,71 @@ def test_steps_that_cannot_be_repeated_do_not_pass():
     (path,) = Path(".killpoint").iterdir()
     path.write_text(re.sub(r'("hypothesis steps": ")\S+', r"\g<1>1.0", path.read_text()))
     assert "saved with Hypothesis 1.0" in str(failure(Fails, unittest.SkipTest, replay=path))
+
+
+def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_the_rules_have_changed():
+    class Cutting(Steps):
+        fixed = False
+
+        @invariant()
+        def nothing_is_cut(self):
+            assert self.fixed or not self.cluster.cuts
+
+    Cutting.TestCase.settings = own(phases=[Phase.generate])
+    failure(Cutting, AssertionError, seed=1)
+    (path,) = Path(".killpoint").iterdir()
+    Cutting.fixed = True
+    assert "stale" not in run_test(Cutting, replay=path)
+    assert "rules have changed" in str(failure(type("Fewer", (Cutting,), {"pause": None}), unittest.SkipTest, replay=path))
+
+
+def test_invariants_wait_for_the_initializers_also_in_a_shrunk_example():
+    class Initialized(machine(Correct, nemesis="poisson")):
+        @initialize()
+        def set_up(self):
+            self.limit = 0.0
+
+        @invariant()
+        def is_early(self):
+            assert self.cluster.now <= self.limit
+
+    Initialized.TestCase.settings = own(stateful_step_count=3)
+    assert "state.set_up()" in text_of(failure(Initialized, AssertionError, seed=1))
+
+
+def test_rules_and_invariants_that_never_ran_are_named():
+    class Idle(Steps):
+        @precondition(lambda self: self.cluster.find(role="leadr"))
+        @rule()
+        def at_the_leader(self):
+            pass
+
+        @invariant()
+        def always(self):
+            pass
+
+    vacuous = run_test(Idle, examples=5)["vacuous"]
+    assert re.findall(r"(\w+)\(\) never ran", vacuous) == ["at_the_leader"]
+    with pytest.raises(ScenarioError, match="nemesis has no effect"):
+        type("Chosen", (Steps,), {"nemesis": "poisson"})
+
+
+def test_unknown_verdicts_are_reported_and_can_fail_the_test():
+    class Unaudited(Correct):
+        properties = (Durable("write", lambda operation: None),)
+
+    assert "Durable(write): " in run_test(machine(Unaudited), examples=2, seed=1)["unknown"]
+    assert "Durable(write): " in str(failure(machine(Unaudited, fail_on_unknown=True), UndecidedError, examples=2, seed=1))
+
+
+@pytest.mark.parametrize(
+    "prop",
+    [Durable("wirte", "read"), Compose(NoDuplicates("raed")), Linearizable(Register(), functions=("write", "reed")), Progress(("x",))],
+)
+def test_a_property_that_names_a_missing_operation_is_refused(prop):
+    with pytest.raises(ScenarioError, match=r"names the operation '\w+', which does not exist"):
+        machine(type("Misspelt", (Correct,), {"properties": [prop]}))
+    machine(type("Superset", (Correct,), {"properties": [Linearizable(Register(), functions=("write", "read", "cas"))]}))
 
 
 def test_a_violated_property_is_shrunk_by_killpoint_in_a_subclass_too():
