@@ -80,7 +80,7 @@ def test_what_failed_before_is_tried_first(capsys: pytest.CaptureFixture[str]) -
     code, out = explored(capsys, REGISTER, "--seed", "8")
     assert code == 1
     assert "Linearizable(Register) fails: " in out
-    assert "Has failed before, and does so still: 14 actions; noise 0; seed 0:\n" in out
+    assert "Has failed before, and does so still: 14 actions; noise 0:\n" in out
     assert f"Replay:   killpoint replay {path}\n" in out
     assert f"Go on:    killpoint explore {REGISTER} --seed 8 --examples 300 --start 0" in out
     code, out = explored(capsys, REGISTER, "--json")
@@ -119,7 +119,7 @@ def test_failures_of_other_mutants_budgets_and_scenarios_are_left_alone(capsys: 
     saved()
     saved("b.json", scenario=ONE_SERVER, mutant="deaf", actions=STALE.actions[1:3])
     saved("c.json", scenario=ONE_SERVER, budget="unlimited", actions=STALE.actions[1:3])
-    code, out = explored(capsys, ONE_SERVER, "--budget", "quorum-safe")
+    code, out = explored(capsys, ONE_SERVER, "--budget", "quorum-safe", "--seed", "2")  # whose first schedule has a call that succeeds
     assert code == 0
     assert "failed before" not in out
 
