@@ -22,6 +22,7 @@ from .catalog import find_scenario, with_faults
 from .finding import encode_run, expected
 from .patience import LONGEST, Patience, listening, longest
 from .sampling import Sampler
+from .sources import LoadedSources, Source
 
 __all__ = ["Batch", "Campaign", "Failed", "run_batch", "run_for_parent"]
 
@@ -52,7 +53,8 @@ class Failed(msgspec.Struct, frozen=True):
 class Batch(msgspec.Struct):
     """What one process counted: a tally for each schedule, from `first` on, in order; and where its time went (see `sampling.py`).
 
-    If it was `stopped` the last of them was not judged to its end.
+    If it was `stopped` the last of them was not judged to its end.  `sources` identifies the code that ran, and `code` is the scenario's
+    own digest.  `worker` is the address of the dask worker, if one ran the batch.
     """
 
     first: int
@@ -60,6 +62,9 @@ class Batch(msgspec.Struct):
     failures: list[Failed] = []
     found: dict[str, int] = {}
     stopped: bool = False
+    sources: dict[str, Source] = {}
+    code: str = ""
+    worker: str = ""
 
 
 def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
@@ -102,9 +107,12 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     Judging that takes too long is ended in silence, since whoever asked tells what each process is at.
     """
     patience, sampler = Patience(lambda _line: None, limit=longest(campaign.judging)), Sampler()
+    loaded = _loaded_sources()
     with listening(patience), ticking(patience.look, sampler.look):
+        code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)
+        loaded.update()  # now, since the files may be edited while the batch runs
         batch = run_batch(campaign, first, examples)
-    batch.found = dict(sampler.found)
+    batch.found, batch.sources, batch.code = dict(sampler.found), loaded.update(), code
     if not gc.get_freeze_count():
         gc.collect()
         gc.freeze()
@@ -121,3 +129,13 @@ def _failed(scenario: type[Scenario], number: int, record: Record) -> Failed:
 @cache
 def _scenario(reference: str, faults: str | None) -> type[Scenario]:
     return with_faults(find_scenario(reference), faults)
+
+
+@cache
+def _code_digest(reference: str, faults: str | None, mutant: str | None) -> str:
+    return _scenario(reference, faults).mutant(mutant).code_digest()
+
+
+@cache
+def _loaded_sources() -> LoadedSources:
+    return LoadedSources()

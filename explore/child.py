@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import suppress
+from pathlib import Path
 
 import msgspec
 
@@ -18,8 +19,11 @@ def main(folder: str) -> None:
     """Serve until nobody asks."""
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # what a module prints when it is imported is no answer
-    with suppress(OSError):
+    with suppress(OSError):  # without the caller's folder, the scenario is looked for in the worker's
+        started_in = str(Path.cwd())
         os.chdir(folder)
+        if sys.path[0] == started_in:  # `python -m` put it first, where its modules would hide the caller's
+            del sys.path[0]
     sys.path.append(folder)
     for line in sys.stdin.buffer:
         campaign, first, examples = msgspec.json.decode(line, type=tuple[Campaign, int, int])

@@ -9,6 +9,7 @@ Several processes may write to one file.  Version 1 has these tables:
 `counts`      by seed, the merged `Tally` as JSON
 `done`        by seed, which schedules were run: from `first` on so many
 `failures`    by seed and number: property, kind of evidence, reason, number of actions, and the file that replays it
+`sources`     by module name, the file and digest of the code that produced the results (`sources.py`); older files lack it
 ============  ==========================================================================================================
 """
 
@@ -25,6 +26,7 @@ import msgspec
 from ..report.campaign import CampaignReport, Group
 from ..report.tally import Tally
 from .batch import Batch, Campaign, Failed
+from .sources import LocalSources, Source, edited_since
 
 __all__ = ["Results", "ResultsError"]
 
@@ -38,6 +40,8 @@ CREATE TABLE failures (
     seed INTEGER, number INTEGER, property TEXT, kind TEXT, reason TEXT, actions INTEGER, schedule TEXT, PRIMARY KEY (seed, number)
 );
 """
+
+SOURCES = "CREATE TABLE IF NOT EXISTS sources (module TEXT PRIMARY KEY, path TEXT, digest TEXT)"
 
 
 class ResultsError(ValueError):
@@ -96,6 +100,13 @@ class Results:
         if results.code != code:
             results.close()
             raise ResultsError(f"{path} has results of another version of {campaign.scenario}, whose code has changed: name another file")
+        sources = results.sources()
+        changed = LocalSources().first_difference(sources)
+        if not sources and results.seeds():  # an older Killpoint wrote it, so modification times are the only evidence
+            changed = edited_since(path.stat().st_mtime)
+        if changed is not None:
+            results.close()
+            raise ResultsError(f"{path} has results of other code, since {changed} has changed: name another file")
         return results
 
     def __enter__(self) -> Self:
@@ -114,7 +125,7 @@ class Results:
         """Enter what a process has counted, all of it or nothing; a batch that is there already is left as it is.
 
         Raises:
-            ResultsError: the file cannot be written to, perhaps because the disk is full; what was entered before is there.
+            ResultsError: the batch ran other code than the earlier ones, or the file cannot be written to.  Earlier batches are kept.
         """
         try:
             self._enter(seed, batch)
@@ -127,6 +138,7 @@ class Results:
             new = self._base.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
             if not new:
                 return
+            self._enter_sources(batch)
             tally = self.tally(seed)
             for one in batch.tallies:
                 tally.merge(one)
@@ -134,7 +146,24 @@ class Results:
             rows = [(seed, *msgspec.structs.astuple(failed)) for failed in batch.failures]
             self._base.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
+    def _enter_sources(self, batch: Batch) -> None:
+        """Record the code of a batch.  It differs from that of earlier ones if a file was edited while the campaign ran."""
+        known = self.sources()
+        changed = [name for name, source in batch.sources.items() if known.get(name, source).digest != source.digest]
+        if changed or batch.code not in ("", self.code):
+            what = changed[0] if changed else self.scenario
+            raise ResultsError(f"{self.path} has results of other code, since {what} changed during the campaign: name another file")
+        self._base.execute(SOURCES)
+        rows = [(name, source.path, source.digest) for name, source in batch.sources.items() if name not in known]
+        self._base.executemany("INSERT INTO sources VALUES (?, ?, ?)", rows)
+
     # -- reading ----------------------------------------------------------------------------------
+
+    def sources(self) -> dict[str, Source]:
+        """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
+        if not self._base.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
+            return {}
+        return {name: Source(path, digest) for name, path, digest in self._base.execute("SELECT module, path, digest FROM sources")}
 
     def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
         """The schedules from `first` to `examples - 1` that were not run yet, as (first, end) of at most `size` each."""

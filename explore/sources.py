@@ -1,0 +1,148 @@
+"""Identify the code that a process runs, so that results of different code are never mixed.
+
+A process that runs schedules reports a digest of every module that it has loaded, including modules that a host imports late.  The
+receiver compares each digest with its own copy of the module, which it locates without importing it.  Data files are not covered.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import sysconfig
+from collections.abc import Iterator, Mapping
+from functools import cache
+from hashlib import sha256
+from pathlib import Path
+
+import msgspec
+
+__all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "Source", "edited_since", "killpoint_digest"]
+
+KILLPOINT = "Killpoint"
+"""The entry that covers all of Killpoint except the bundled systems, which count as a scenario's modules."""
+
+_PACKAGE = __name__.partition(".")[0]
+_SYSTEMS = "model"
+_STANDARD = tuple(f"{sysconfig.get_path(name)}{os.sep}" for name in ("stdlib", "platstdlib"))
+
+
+class Source(msgspec.Struct, frozen=True, array_like=True):
+    """The file of a module, and the digest of its content."""
+
+    path: str
+    digest: str
+
+
+@cache
+def killpoint_digest() -> str:
+    """Return a digest of Killpoint's source files, as they were at the first call in this process."""
+    root = Path(sys.modules[_PACKAGE].__path__[0])
+    digest = sha256()
+    for folder, folders, files in os.walk(root, followlinks=True):
+        folders[:] = sorted(name for name in folders if Path(folder, name) != root / _SYSTEMS)
+        for path in (Path(folder, name) for name in sorted(files) if name.endswith(".py")):
+            digest.update(f"{path.relative_to(root).as_posix()}\0{_file_digest(path)}\0".encode())
+    return digest.hexdigest()[:16]
+
+
+def edited_since(timestamp: float) -> str | None:
+    """Describe the first loaded module of the user's whose file is newer than `timestamp`, or return None.  Libraries are ignored."""
+    for name, source in LoadedSources().update().items():
+        if name != KILLPOINT and not name.startswith(f"{_PACKAGE}.") and Path(source.path).stat().st_mtime > timestamp:
+            return f"the module {name} ({source.path})"
+    return None
+
+
+class LoadedSources:
+    """The modules that this process has loaded.  Create it before the scenario is loaded.
+
+    It leaves out the standard library, and installed packages that were loaded earlier: those are Killpoint's own dependencies.
+    """
+
+    def __init__(self) -> None:
+        self._seen = {name for name, path in _module_files() if _is_library(path) and not name.startswith(f"{_PACKAGE}.")}
+        self._count = 0
+        self._sources = {KILLPOINT: Source("", killpoint_digest())}
+
+    def update(self) -> dict[str, Source]:
+        """Hash the modules that were imported since the last call, and return all entries by module name.
+
+        Call it soon after each import.  A file that is edited between its import and this call gets the wrong digest.
+        """
+        if len(sys.modules) != self._count:
+            self._count = len(sys.modules)
+            for name, path in _module_files():
+                if name not in self._seen:
+                    self._seen.add(name)
+                    if _belongs_to_scenario(name, path) and (digest := _file_digest(Path(path))):
+                        self._sources[name] = Source(path, digest)
+        return dict(self._sources)
+
+
+class LocalSources:
+    """This machine's copy of the code.  Each file is read once, when it is first compared."""
+
+    def __init__(self) -> None:
+        self._sources = {KILLPOINT: Source("", killpoint_digest())}
+
+    def first_difference(self, sources: Mapping[str, Source]) -> str | None:
+        """Return the name of the first of `sources` that differs here, with its file, or None if all are equal.
+
+        An installed package that is missing here is not a difference: Killpoint and other libraries load optional ones where they exist.
+        """
+        for name, theirs in sources.items():
+            if name not in self._sources:
+                path = _locate(name) or theirs.path
+                self._sources[name] = Source(path, _file_digest(Path(path)))
+            ours = self._sources[name]
+            if ours.digest != theirs.digest and (ours.digest or not _is_library(theirs.path)):
+                return name if name == KILLPOINT else f"the module {name} ({ours.path})"
+        return None
+
+
+def _is_library(path: str) -> bool:
+    return any(part in ("site-packages", "dist-packages") for part in Path(path).parts)
+
+
+def _module_files() -> Iterator[tuple[str, str]]:
+    for name, module in list(sys.modules.items()):
+        path = getattr(module, "__dict__", {}).get("__file__")  # getattr would load a lazy module
+        if isinstance(path, str):
+            yield name, path
+
+
+def _belongs_to_scenario(name: str, path: str) -> bool:
+    top, _, rest = name.partition(".")
+    if top == _PACKAGE:
+        return rest.startswith(f"{_SYSTEMS}.")
+    return top not in ("__main__", "__mp_main__") and (_is_library(path) or not path.startswith(_STANDARD))
+
+
+def _locate(name: str) -> str | None:
+    """Return the file that importing `name` would load, without importing it or its parent packages."""
+    parts = name.split(".")
+    path, folders = None, None
+    for length in range(1, len(parts) + 1):
+        prefix = ".".join(parts[:length])
+        if length > 1 and not folders:
+            return None
+        if prefix in sys.modules:
+            members = getattr(sys.modules[prefix], "__dict__", {})
+            path, folders = members.get("__file__"), members.get("__path__")
+            continue
+        try:
+            spec = next(filter(None, (finder.find_spec(prefix, folders) for finder in sys.meta_path)), None)
+        except (ImportError, KeyError, AttributeError):  # a nested namespace package needs its parent imported
+            return None
+        if spec is None:
+            return None
+        path, folders = spec.origin if spec.has_location else None, spec.submodule_search_locations
+    return path
+
+
+def _file_digest(path: Path) -> str:
+    """Return the digest of a file, or an empty string if it cannot be read."""
+    try:
+        return sha256(path.read_bytes()).hexdigest()[:16]
+    except OSError:
+        return ""
