@@ -104,6 +104,8 @@ def batches(
             place = next(place for place, (_, _, future) in enumerate(given) if future.done())
             start, _end, future = given.pop(place)
             error = future.exception()
+            if error is None and pool.check is not None:
+                pool.check(future.result())
             yield start, future.result() if error is None else error
         yield from _left(pool, given)
     finally:
