@@ -360,7 +360,8 @@ def _kept(units: Sequence[tuple[int, int, str]], keep: str) -> set[tuple[int, in
     elif word == "prefix":
         chosen = [place < numbers[0] for place in range(len(units))]
     elif word == "units":
-        chosen = [place in numbers for place in range(len(units))]
+        listed = set(numbers)
+        chosen = [place in listed for place in range(len(units))]
     else:
         coins = keyed_bytes(numbers[0], "power-loss")
         chosen = [bool(coins[place // 8 % 32] >> place % 8 & 1) for place in range(len(units))]

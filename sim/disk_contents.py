@@ -1,15 +1,12 @@
-"""What a disk holds, as digests: now, and after a crash.
+"""Digests of a disk's files, now and after a crash.
 
-Whoever compares many moments of one run asks at each of them, and at most of them nothing has changed; so digests are kept until
-something has.
+A crash sweep asks at every boundary of a run, and at most of them the disk has not changed.  So the answers are cached until it has.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from hashlib import blake2b
-
-from .disk import DiskImage, Inode
+from .disk import DiskImage
+from .disk_states import CrashStates, crash_states, digest_after, digest_files
 
 __all__ = ["Contents"]
 
@@ -17,72 +14,56 @@ __all__ = ["Contents"]
 class Contents:
     """Digests of one disk's files, names and contents.  Faults of the disk itself, such as a flipped bit, go unnoticed.
 
-    Whoever asks says with `operated` when a program has done something with the disk since: syncing leaves no other trace.
+    Call `operated` before asking whenever a program may have used the disk since the last question.
     """
 
     def __init__(self, disk: DiskImage) -> None:
         self._disk = disk
         self._changes = ""
-        self._pending: int | None = None
+        self._unsynced: object = None
         self._written: bytes | None = None
-        self._synced: tuple[int, bytes] | None = None
+        self._after: dict[str, bytes] = {}
+        self._states: dict[tuple[int, int], CrashStates] = {}
+        self._versions = 0
 
     def operated(self) -> None:
-        """There was an operation since the last question."""
-        self._pending = None
-        changes = repr(self._disk._numbers)
+        """Drop the cached answers if the disk has changed.  Cost: linear in the number of files and of pending writes."""
+        disk = self._disk
+        changes = repr(disk._numbers)
+        unsynced = len(disk._changes), [list(inode.pending) for inode in disk._inodes()]  # syncing leaves no other trace
         if changes != self._changes:
-            self._changes = changes
-            self._written = self._synced = None
+            self._written = None
+        if changes != self._changes or unsynced != self._unsynced:
+            self._changes, self._unsynced = changes, unsynced
+            self._after, self._states = {}, {}
+            self._versions += 1
 
     @property
     def pending(self) -> int:
-        """How many units a power loss could lose now."""
-        if self._pending is None:
-            self._pending = self._disk.pending
-        return self._pending
+        """The number of units that a power loss could lose now."""
+        return self._disk.pending
 
     @property
     def written(self) -> bytes:
-        """What programs read, which is what a killed process leaves."""
+        """The digest of the files as programs read them, which is the state after a kill."""
         if self._written is None:
-            self._written = _digest((path, self._disk.file(path).cached) for path in self._disk.files())
+            self._written = digest_files({path: self._disk.file(path).cached for path in self._disk.files()})
         return self._written
 
     @property
     def synced(self) -> bytes:
-        """What a power loss leaves that keeps nothing else."""
-        if not self.pending:
-            return self.written
-        if self._synced is None or self._synced[0] != self.pending:  # without another change less and less is pending
-            self._synced = self.pending, _digest(self._disk.durable().items())
-        return self._synced[1]
+        """The digest of the state after a power loss that keeps no pending unit."""
+        return self.after("none")
 
     def after(self, keep: str) -> bytes:
-        """What a power loss leaves that keeps what `keep` says (`disk.py`).  Cost: a copy of the disk."""
-        disk = _copied(self._disk)
-        disk.power_loss(keep)
-        return _digest(disk.durable().items())
+        """Return the digest of the state after a power loss with `keep` (see `disk.py`)."""
+        if keep not in self._after:
+            self._after[keep] = digest_after(self._disk, keep)
+        return self._after[keep]
 
-
-def _copied(disk: DiskImage) -> DiskImage:
-    """What there is to lose, and what is durable."""
-    inodes: dict[int, Inode] = {}
-    for inode in disk._inodes():
-        copy = inodes[id(inode)] = Inode(inode.number)
-        copy.durable, copy.pending = bytearray(inode.durable), list(inode.pending)
-    copied = DiskImage()
-    copied._durable_names = {path: inodes[id(inode)] for path, inode in disk._durable_names.items()}
-    copied._changes = [
-        (number, {path: inode and inodes[id(inode)] for path, inode in bindings.items()}, folders)
-        for number, bindings, folders in disk._changes
-    ]
-    return copied
-
-
-def _digest(files: Iterable[tuple[str, bytes | bytearray]]) -> bytes:
-    digest = blake2b(digest_size=16)
-    for path, content in files:
-        digest.update(f"{path}\0{len(content)}\0".encode())
-        digest.update(content)
-    return digest.digest()
+    def states(self, limit: int, samples: int) -> CrashStates:
+        """Return `crash_states` of the disk.  The random samples differ after each change of the disk."""
+        if (limit, samples) not in self._states:
+            states = self._states[limit, samples] = crash_states(self._disk, limit, samples, self._versions)
+            self._after.update((keep, digest) for digest, keep in states.keeps.items())
+        return self._states[limit, samples]
