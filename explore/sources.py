@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-__all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "Source", "edited_since", "killpoint_digest"]
+__all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "Source", "edited_since", "is_user_module", "killpoint_digest"]
 
 KILLPOINT = "Killpoint"
 """The entry that covers all of Killpoint except the bundled systems, which count as a scenario's modules."""
@@ -48,9 +48,14 @@ def killpoint_digest() -> str:
 def edited_since(timestamp: float) -> str | None:
     """Describe the first loaded module of the user's whose file is newer than `timestamp`, or return None.  Libraries are ignored."""
     for name, source in LoadedSources().update().items():
-        if name != KILLPOINT and not name.startswith(f"{_PACKAGE}.") and Path(source.path).stat().st_mtime > timestamp:
+        if name != KILLPOINT and is_user_module(name, source.path) and Path(source.path).stat().st_mtime > timestamp:
             return f"the module {name} ({source.path})"
     return None
+
+
+def is_user_module(name: str, path: str) -> bool:
+    """Return True unless a module belongs to Killpoint, the standard library or an installed package."""
+    return name.partition(".")[0] != _PACKAGE and not _is_library(path) and not path.startswith(_STANDARD)
 
 
 class LoadedSources:

@@ -6,17 +6,18 @@ from collections.abc import Iterable
 
 import msgspec
 
+from ..sim.disk_states import COUNTLESS
 from .verdicts import columns
 from .wording import clean, counted
 
-__all__ = ["Row", "crash_table"]
+__all__ = ["Coverage", "Row", "coverage_text", "crash_table"]
 
 
 class Row(msgspec.Struct):
     """One kind of boundary of one host.
 
     `crossed` counts in the run without a crash; `skipped` are crashes that would have left what an earlier one did.  `again` are second
-    crashes, during the recovery from a first one at any boundary.
+    crashes, during the recovery from a first one at any boundary.  `unreached` are planned crashes that did not happen.
     """
 
     host: str
@@ -29,11 +30,38 @@ class Row(msgspec.Struct):
     undecided: int = 0
     failed: dict[str, int] = {}
     """How many of its crashes made a property fail, by the property's name."""
+    unreached: int = 0
 
     @property
     def crashes(self) -> int:
         """How many runs had their last crash here."""
         return self.kills + self.power_losses + self.again
+
+
+class Coverage(msgspec.Struct):
+    """How many of the disk states that the model allows a sweep covers.
+
+    `complete` and `sampled` count boundaries.  `covered` and `possible` count states, summed over the sampled boundaries.  `possible` is
+    an upper bound, which stops growing at `COUNTLESS`.
+    """
+
+    complete: int = 0
+    sampled: int = 0
+    covered: int = 0
+    possible: int = 0
+
+
+def coverage_text(coverage: Coverage, limit: int) -> str:
+    """Describe the coverage of a sweep that tries at most `limit` disk states at a boundary before it samples."""
+    if not coverage.sampled:
+        return f"Disk states: all of them at every boundary (the limit is --states {limit})."
+    share = coverage.covered / coverage.possible
+    possible = "too many to count" if coverage.possible >= COUNTLESS else f"at most {coverage.possible:,}"
+    return (
+        f"Disk states: all of them at {coverage.complete:,} of {coverage.complete + coverage.sampled:,} boundaries.  "
+        f"The rest have more than --states {limit}, and were sampled: {coverage.covered:,} of {possible} "
+        f"({f'{share:.1%}' if share >= 0.001 else 'under 0.1%'})."
+    )
 
 
 _NUMBERS = {
@@ -43,6 +71,7 @@ _NUMBERS = {
     "again": "again",
     "skipped": "skipped",
     "undecided": "undecided",
+    "unreached": "not reached",
 }
 """Fields of a row, and how their columns are called."""
 

@@ -24,7 +24,8 @@ class Contents:
         self._written: bytes | None = None
         self._after: dict[str, bytes] = {}
         self._states: dict[tuple[int, int], CrashStates] = {}
-        self._versions = 0
+        self.version = 0
+        """A number that grows whenever `operated` finds a change."""
 
     def operated(self) -> None:
         """Drop the cached answers if the disk has changed.  Cost: linear in the number of files and of pending writes."""
@@ -36,7 +37,7 @@ class Contents:
         if changes != self._changes or unsynced != self._unsynced:
             self._changes, self._unsynced = changes, unsynced
             self._after, self._states = {}, {}
-            self._versions += 1
+            self.version += 1
 
     @property
     def pending(self) -> int:
@@ -64,6 +65,6 @@ class Contents:
     def states(self, limit: int, samples: int) -> CrashStates:
         """Return `crash_states` of the disk.  The random samples differ after each change of the disk."""
         if (limit, samples) not in self._states:
-            states = self._states[limit, samples] = crash_states(self._disk, limit, samples, self._versions)
+            states = self._states[limit, samples] = crash_states(self._disk, limit, samples, self.version)
             self._after.update((keep, digest) for digest, keep in states.keeps.items())
         return self._states[limit, samples]

@@ -47,7 +47,8 @@ class CrashStates(NamedTuple):
 def crash_states(disk: DiskImage, limit: int, samples: int = 0, seed: int = 0) -> CrashStates:
     """Return every distinct state that a power loss could leave now, or a sample if there are more than `limit`.
 
-    The sample has the classic states (see `_classic_keeps`) and up to `samples` pseudo-random ones, which `seed` chooses.
+    A sample always has the classic states: nothing or everything kept, rename before data, length before data, and a torn tail.  If
+    `samples` is not 0, it also has variations of those, and that many pseudo-random states, which `seed` chooses.
     Cost: linear in the pending units and the size of the disk, for each state that is returned.
     """
     pending = _Pending(disk)
@@ -57,7 +58,8 @@ def crash_states(disk: DiskImage, limit: int, samples: int = 0, seed: int = 0) -
     if keeps is not None:
         return CrashStates(keeps, len(keeps), complete=True)
     keeps = {}
-    for keep in dict.fromkeys(chain(_classic_keeps(pending), _random_keeps(pending, samples, Random(seed)))):
+    further = chain(_varied_keeps(pending), _random_keeps(pending, samples, Random(seed))) if samples else ()
+    for keep in dict.fromkeys(chain(_classic_keeps(pending), further)):
         keeps.setdefault(digest_after(disk, keep), keep)
     return CrashStates(keeps, _upper_bound(pending), complete=False)
 
@@ -295,19 +297,23 @@ def _upper_bound(pending: _Pending) -> int:
 
 def _classic_keeps(pending: _Pending) -> Iterator[str]:
     """Yield the states in which known crash bugs show."""
-    count, metadata = len(pending.units), pending.of_kind("name", "length")
     yield from ("none", "all")
     yield _keep(pending.of_kind("name"))  # rename before data
-    yield _keep(metadata)  # truncation before data
-    yield from ("zeros", "zeros:1")  # length before data
+    yield "zeros"  # length before data
     if data := pending.of_kind("data"):
         yield f"prefix:{data[-1]}"  # torn tail
-    optional = [pending.of_kind("length", "data")]  # data before names
+
+
+def _varied_keeps(pending: _Pending) -> Iterator[str]:
+    """Yield variations of the classic states."""
+    count, metadata = len(pending.units), pending.of_kind("name", "length")
+    yield "zeros:1"  # the tail is zeros
+    optional = [metadata, pending.of_kind("length", "data")]  # truncation before data, data before names
     for inode in _recent_files(pending):
         own = [place for place, _, piece in pending.of_file(inode) if piece is not None]
         optional.append([*metadata, *own])  # only this file has its data
-        for lost in (set(own), set(own[-1:]), set(own[:1])):  # only this file is without data, torn, or has a hole
-            optional.append([place for place in range(count) if place not in lost])
+        losses = set(own), set(own[-1:]), set(own[:1])  # only this file is without data, is torn, or has a hole
+        optional += [[place for place in range(count) if place not in lost] for lost in losses]
     yield from (_keep(places) for places in optional if len(places) <= LONGEST_LIST)
 
 

@@ -54,8 +54,9 @@ class Outcome(msgspec.Struct, frozen=True):
     """How the run with one crash ended, or with two, if the second struck while the host recovered.
 
     `number` is the place of the first crash in the order of the campaign, `calls` how many calls of the workload the run has.
-    `verdict` is `valid`, `invalid` or `unknown`; `property`, `kind` and `reason` are those of a violation.  `error` is what kept the run
-    from a verdict: it has to be run again where errors are told.
+    `verdict` is `valid`, `invalid` or `unknown`; `property`, `kind` and `reason` are those of the violation, or of the undecided
+    property.  If a crash was not `reached`, the verdict is `unknown` and `reason` gives the cause.  `error` is what kept the run from a
+    verdict: it has to be run again where errors are reported.
     """
 
     number: int
@@ -67,3 +68,4 @@ class Outcome(msgspec.Struct, frozen=True):
     reason: str = ""
     digest: str = ""
     error: str = ""
+    reached: bool = True

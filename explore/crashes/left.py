@@ -12,7 +12,7 @@ unless the host has connections, which a kill resets and a power loss does not: 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from ...sim.disk_contents import Contents
@@ -24,9 +24,8 @@ if TYPE_CHECKING:
 __all__ = ["Promises", "Remains", "Sampling", "Turns"]
 
 
-PARTS, MESSAGES = 32, 8
-"""How often crashes that are much like each other are tried at one kind of boundary of a host before some are left out: power losses that
-keep a part of what was not synced, and crashes that differ only in what other hosts of the system have heard."""
+MESSAGES = 8
+"""Crashes that differ only in the messages sent within the system are tried this often at one kind of boundary, and then thinned."""
 
 
 class Turns:
@@ -43,32 +42,26 @@ class Turns:
 
 
 class Sampling:
-    """When power losses that keep a part are tried, and which: `samples` of them, a torn end and a pseudo-random half in turn.
+    """Decide where a sample of disk states has more than the classic ones.
 
-    They are tried where the host is about to sync, since what could be lost a moment earlier is a beginning of what can be lost then; and,
-    since some never sync, wherever twice as much could be lost as when they were last tried.  At the same kind of boundary they take turns:
-    each differs less from those before.
+    That is at the 1st, 2nd, 4th, 8th, ... boundary of each kind at which a host's disk has changed, or at every boundary if `everywhere`.
     """
 
-    def __init__(self, samples: int) -> None:
+    def __init__(self, samples: int, *, everywhere: bool = False) -> None:
         self._samples = samples
-        self._number = 0
-        self._tried: dict[str, int] = {}
-        self._turns = Turns(PARTS)
+        self._everywhere = everywhere
+        self._times: Counter[tuple[str, str]] = Counter()
+        self._versions: dict[str, int] = {}
 
-    def at(self, host: str, event: str, pending: int) -> Iterator[str]:
-        """Those to try at a boundary where a power loss could lose so many units: with one there is nothing between all and none."""
-        tried = min(self._tried.get(host, 1), max(pending, 1))
-        self._tried[host] = tried
-        if pending < 2 or not (event.startswith("disk:fsync") or pending >= 2 * tried):
-            return
-        self._tried[host] = pending
-        if not self._turns.has(host, event):
-            return
-        self._number += 1
-        for sample in range(min(self._samples, pending - 1)):  # few where there is little to choose from
-            number = self._number * self._samples + sample
-            yield f"subset:{number}" if sample % 2 else f"prefix:{1 + number // 2 % (pending - 1)}"
+    def at(self, host: str, event: str, version: int) -> int:
+        """Return the number of pseudo-random states to try at a sampled boundary.  `version` is that of the host's `Contents`."""
+        if self._everywhere:
+            return self._samples
+        if self._versions.get(host) == version:
+            return 0
+        self._versions[host] = version
+        self._times[host, event] += 1
+        return self._samples if self._times[host, event].bit_count() == 1 else 0
 
 
 class Remains:
@@ -86,23 +79,16 @@ class Remains:
         self._seen: set[tuple[object, ...]] = set()
         self._silent: set[tuple[str, str]] = set()
         self._disks: dict[str, Contents] = {}
-        self._operating: set[str] = set()
         self._sent: Counter[str] = Counter()
         self._first: dict[tuple[str, bytes], int] = {}
         """How many messages each host had sent when a crash would first have left that."""
 
-    def disk(self, machine: Machine, event: str) -> Contents:
-        """What a machine has on its disk as it comes to a boundary."""
-        name = machine.name
-        contents = self._disks.get(name)
+    def disk(self, machine: Machine, event: str = "") -> Contents:  # noqa: ARG002  # `event` is kept for older callers
+        """Return the contents of a machine's disk at a boundary."""
+        contents = self._disks.get(machine.name)
         if contents is None:
-            contents = self._disks[name] = Contents(machine.disk)
-            contents.operated()
-        if name in self._operating:  # its last operation has taken effect, which comes after the boundary
-            self._operating.discard(name)
-            contents.operated()
-        if event.startswith("disk:"):
-            self._operating.add(name)
+            contents = self._disks[machine.name] = Contents(machine.disk)
+        contents.operated()  # at every boundary: on a slow disk an operation takes effect long after its own
         return contents
 
     def new(self, machine: Machine, event: str, keeps: Iterable[str]) -> list[str]:
@@ -115,12 +101,12 @@ class Remains:
         alike = machine.program, machine.observed.get("role"), printed, len(machine.disk.directories)
         found = []
         for keep in keeps:
-            left = disk.written if keep in (KILL, "all") else disk.synced if keep == "none" else disk.after(keep)
+            left = disk.written if keep == KILL else disk.after(keep)
             said = sent - self._first.setdefault((name, left), sent)
             state = (left, said, *alike)
             if state not in self._seen:
                 self._seen.add(state)
-                if said and self._promised.get((name, left)) == promised and not (self._exhaustive or self._turns.has(name, event, keep)):
+                if said and self._promised.get((name, left)) == promised and not self._retries(name, event, keep):
                     continue
                 self._promised[name, left] = promised
             elif keep != KILL and machine.stack is not None and (name, event) not in self._silent:
@@ -129,6 +115,10 @@ class Remains:
                 continue
             found.append(keep)
         return found
+
+    def _retries(self, host: str, event: str, keep: str) -> bool:
+        """Return True if a disk state is tried again after a message that told no client anything new."""
+        return self._exhaustive or (keep in (KILL, "none") and self._turns.has(host, event, keep))
 
 
 class Promises:

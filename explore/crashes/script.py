@@ -1,6 +1,6 @@
 """A plain script as a scenario: ordinary code that opens files, `main`, which is killed somewhere, and `check`, which looks afterwards.
 
-Every start of the host is a new process for the script: its module is executed anew, so that nothing but files outlives a crash.  What
+Every start of the host is a new process for the script: it is executed anew, and so are the user's modules that it imports.  What
 `main` has printed has left the machine, and is thereby what somebody was promised: `check` gets the lines if it takes an argument.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 import inspect
 import re
+import sys
 from collections.abc import Callable, Mapping
 from functools import cache
 from hashlib import sha256
@@ -23,11 +24,12 @@ from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.frames import authored
 from ...sim.scenario import Scenario
+from .imports import script_imports
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
 
-__all__ = ["Script", "is_script", "scripted"]
+__all__ = ["ENDED", "Script", "is_script", "scripted"]
 
 ENDED = "ended"
 """The kill point behind the last statement of `main`."""
@@ -111,9 +113,12 @@ def scripted(path: str | Path) -> type[Script]:
 def _scripted(path: str, source: str) -> type[Script]:
     code = compile(source, str(Path(path).resolve()), "exec", dont_inherit=True)
     name = Path(path).stem
+    if (folder := str(Path(code.co_filename).parent)) not in sys.path:
+        sys.path.append(folder)  # for the modules beside it
 
     def begin() -> Mapping[str, Any]:
         """Execute the script, as a new process would."""
+        script_imports.reset(Script)
         module = ModuleType(name)
         module.__file__ = code.co_filename
         exec(code, module.__dict__)  # noqa: S102  # the program under test, which whoever gave it wants to have run

@@ -1,7 +1,10 @@
-"""A survey: which crashes there are, in a fixed order, and how the run with each of them ends.
+"""A crash sweep: plan the crashes of a workload, then run each of them to its verdict.
 
-The workload runs once to count them and once more to carry them out: at each boundary the process splits, one copy crashes there and goes
-on to its verdict, and the other goes on to the next boundary.  What can not be done by a copy is run from the beginning.
+The workload runs once to plan the crashes and once more to carry them out.  At each planned boundary the second run forks: the child
+crashes there and goes on to its verdict.  Any crash that this run does not deliver is replayed from the start.
+
+Each of these runs has a child process of its own, so all begin with the same state in imported modules.  Each is also compared with the
+plan at every boundary.  A run that departs from the plan makes its crash `unknown`.
 """
 
 from __future__ import annotations
@@ -9,44 +12,43 @@ from __future__ import annotations
 import gc
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
 from ...properties.garbage import settled
 from ...properties.verdict import Status
-from ...sim.authors import told
+from ...sim.authors import AuthorError, told
 from ...sim.interpose.switch import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
+from ...sim.session import run
 from ...sim.watchdog import watchdog
-from .branches import Branches, possible
-from .crash import KILL, Crash, Outcome, Point, injected
-from .left import Remains, Sampling
+from ..sources import LoadedSources
+from .branches import Branches, ChildError, ForkError, isolated, possible
+from .crash import Crash, Outcome, Point, injected
+from .plan import Choice, Crossed, Plan, Step
+from .script import Script
 from .trunk import Trunk
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["Crossed", "Plan", "Survey", "judged", "schedule_with", "thinned"]
+__all__ = ["Crossed", "Plan", "Survey", "judged", "schedule_with", "state_limit", "thinned"]
+
+STATES, SCRIPT_STATES = 8, 256
+"""The default limit of disk states at one boundary, for scenarios and for plain scripts.  A crash of a script costs much less."""
+
+_REPLAY = "to be replayed from the start"
+"""The `error` of a placeholder for an outcome."""
 
 
-class Crossed(msgspec.Struct):
-    """A kind of boundary of one host: how often it was crossed, and how many crashes there were skipped as seen before."""
-
-    host: str
-    event: str
-    crossed: int = 0
-    skipped: int = 0
-
-
-class Plan(msgspec.Struct, frozen=True):
-    """What there is to do: the crashes in order, the boundaries by host and kind, and how the run without any crash ended."""
-
-    crashes: tuple[Crash, ...]
-    boundaries: tuple[Crossed, ...]
-    record: Record
+def state_limit(scenario: type[Scenario], given: int | None) -> int:
+    """Return the limit of disk states at one boundary: `given`, or the default for the scenario."""
+    return given if given is not None else SCRIPT_STATES if issubclass(scenario, Script) else STATES
 
 
 def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
@@ -67,16 +69,21 @@ def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
 
 
 def schedule_with(workload: Schedule, crashes: Sequence[Crash], calls: int) -> Schedule:
-    """The schedule of a run with these crashes and so many calls of the workload."""
+    """Return the schedule with these crashes and the first `calls` calls of the workload."""
     return workload.replace(actions=(*map(injected, crashes), *workload.actions[:calls]))
 
 
 class Survey:
-    """All crashes of one workload.
+    """The crash sweep of one workload.
 
-    `samples` is how many power losses that keep a part are tried in each state.  With `again` second crashes follow, and with `together`
-    all hosts of the system crash at once, which no replica makes up for; the workload's budget must allow for that.  An `exhaustive` one
-    leaves out nothing that differs in what other hosts of the system have heard.
+    Args:
+        scenario: The system to crash.
+        workload: A schedule without faults.  Its budget must allow the crashes.
+        states: Try every disk state at a boundary that has at most this many (default: `state_limit`).
+        samples: At the other boundaries, try the classic states, and at some of them this many pseudo-random ones (see `Sampling`).
+        again: Follow each crash with a second one at each boundary of the recovery.
+        together: Crash all hosts of the system at once.
+        exhaustive: Do not thin the crashes that differ only in the messages sent within the system.
     """
 
     def __init__(
@@ -84,6 +91,7 @@ class Survey:
         scenario: type[Scenario],
         workload: Schedule,
         *,
+        states: int | None = None,
         samples: int = 2,
         again: bool = False,
         together: bool = False,
@@ -91,221 +99,245 @@ class Survey:
     ) -> None:
         self._scenario = scenario
         self.workload = workload
-        self._samples = samples
         self._again = again
-        self._together = together
-        self._exhaustive = exhaustive
+        script = issubclass(scenario, Script)
+        self._choice = partial(Choice, state_limit(scenario, states), samples, together=together, exhaustive=exhaustive, script=script)
         self._calls: Sequence[Action] = workload.actions
+        self._plan: Plan | None = None
 
-    def _choice(self, samples: int) -> _Choice:
-        return _Choice(samples, together=self._together, exhaustive=self._exhaustive)
+    # -- planning ---------------------------------------------------------------------------------
 
-    def plan(self) -> Plan:
-        """Run the workload without a crash, and count.
+    def plan(self, sources: LoadedSources | None = None) -> Plan:
+        """Run the workload without a crash, and return the plan.  Later calls return the same plan.
+
+        With `sources`, the plan lists the modules that the run has loaded.
 
         Raises:
-            AuthorError: a property failed to judge the run.
+            AuthorError: a property failed to judge the run, or its process died.
         """
+        if self._plan is None:
+            rebind_imported_names()
+            received: list[bytes] = []
+            try:
+                isolated(lambda send: send(_encode(self._count(sources))), received.append)
+                plan = msgspec.msgpack.decode(received[0], type=Plan)
+            except ForkError:
+                plan = self._count(sources)
+            except ChildError as error:
+                raise AuthorError(f"the run without a crash failed: {error}") from None
+            self._plan = msgspec.structs.replace(plan, rerun=partial(run, self.workload, self._scenario))
+        return self._plan
+
+    def _count(self, sources: LoadedSources | None) -> Plan:
         crashes: list[Crash] = []
+        steps: list[Step] = []
         rows: dict[tuple[str, str], Crossed] = {}
-        choice = self._choice(self._samples)
+        choice = self._choice()
 
         def note(point: Point, machine: Machine) -> None:
+            steps.append(Step.of(point, machine))
             row = rows.setdefault((point.host, point.event), Crossed(point.host, point.event))
             row.crossed += 1
             fresh, skipped = choice.at(point, machine)
             crashes.extend(fresh)
             row.skipped += skipped
 
-        rebind_imported_names()
         trunk = Trunk.of(self.workload, self._scenario)
         try:
             trunk.follow(self._calls, _struck(trunk), note)
-            record = trunk.finish()
+            outcome = judged(0, (), len(self._calls), trunk.finish())
         finally:
             trunk.close()
-        return Plan(tuple(crashes), tuple(rows.values()), record)
+        patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
+        loaded = {} if sources is None else sources.update()
+        return Plan(tuple(crashes), tuple(rows.values()), tuple(steps), patient, choice.coverage, outcome, loaded)
+
+    # -- carrying out -----------------------------------------------------------------------------
 
     def carry_out(self, tell: Callable[[Sequence[Outcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
-        """Run the crashes of these numbers, which rise, `jobs` at once, and tell the outcomes of each, in their order.
+        """Run the crashes with these rising numbers, `jobs` at once.  Call `tell` with the outcomes of each, in order.
 
-        This process must have nothing else to do: no threads, and a watchdog that is switched off here.
+        Every number gets an outcome.  This switches the watchdog off, because a process with threads cannot be forked.
         """
         watchdog.limit = 0.0
-        order = _Order(numbers, tell)
-        wanted = frozenset(numbers)
-        later: list[tuple[int, Crash, bool]] = []
-        choice = self._choice(self._samples)
-        branches = Branches(jobs, lambda number, data: order.add(number, _decoded(data, number, crashes[number])))
-        crashes: dict[int, Crash] = {}
-        state = _Copy(branches, self._choice(0))
-        count = 0
-
-        def ask(point: Point, machine: Machine) -> Crash | None:
-            nonlocal count
-            if branches.here:
-                return self._second(state, trunk, point, machine)
-            for crash in choice.at(point, machine)[0]:
-                number, count = count, count + 1
-                patient = choice.patient(crash)
-                if number not in wanted:
-                    continue
-                crashes[number] = crash
-                if not possible():
-                    later.append((number, crash, patient))
-                elif branches.split(number):
-                    trunk.patient = patient
-                    state.begin(number, crash, machine.incarnation)
-                    return crash
-            return None
-
+        plan = self.plan()
+        order = _Order(plan, numbers, tell)
         gc.collect()
         with settled():
-            trunk = Trunk.of(self.workload, self._scenario)
-            trunk.again = self._again
-            try:
-                trunk.follow(self._calls, _struck(trunk), ask)
-                trunk.calm()
-            except BaseException as error:
-                if branches.here:
-                    state.end(Outcome(state.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
-                raise
-            finally:
-                if branches.here:
-                    state.end(self._judged(state.number, trunk))
-                trunk.close()
-            branches.wait()
-            for number, crash, patient in later:
-                crashes[number] = crash
-                if self._again or not possible():
-                    order.add(number, self.alone(number, crash, patient=patient))
-                elif branches.split(number):
-                    branches.say(_encode(self._told_alone(number, crash, patient=patient)))
-            branches.wait()
+            with suppress(ForkError, ChildError):  # the replays make up for the missing outcomes, and meet the same error
+                isolated(partial(self._fork_crashes, plan, numbers, jobs), lambda data: order.add(_decode(data)))
+            self._replay_missing(plan, order, jobs)
 
-    def _second(self, state: _Copy, trunk: Trunk, point: Point, machine: Machine) -> Crash | None:
-        """In a copy: whether a second crash strikes here."""
-        if not self._again or len(trunk.crashes) > 1 or state.branches is None or not state.recovers(point, machine):
+    def _fork_crashes(self, plan: Plan, numbers: Sequence[int], jobs: int, send: Callable[[bytes], None]) -> None:
+        """Run the workload, and fork a child for each crash.  Send the outcomes of each child when it ends."""
+        wanted: dict[Point, list[int]] = {}
+        for number in numbers:
+            wanted.setdefault(plan.crashes[number].point, []).append(number)
+        branches = Branches(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
+        recovery = _Recovery(branches, self._choice())
+        route = _Route(plan)
+
+        def ask(point: Point, machine: Machine) -> Crash | None:
+            if branches.here:
+                return recovery.second(point, machine) if self._again and len(trunk.crashes) == 1 else None
+            if not route.follows(point, machine):
+                trunk.last = 0
+                return None
+            for number in wanted.get(point, ()):
+                if _forked(branches, number):
+                    trunk.patient = number in plan.patient
+                    recovery.begin(number, plan.crashes[number], machine.incarnation)
+                    return plan.crashes[number]
             return None
-        for crash in state.choice.at(point, machine)[0]:
-            if state.branches.split(state.next()):
-                state.alone()
-                return crash
-        return None
 
-    @staticmethod
-    def _judged(number: int, trunk: Trunk) -> Outcome:
-        """In a copy: its outcome."""
+        trunk = Trunk.of(self.workload, self._scenario)
+        trunk.again = self._again
         try:
-            outcome = judged(number, trunk.crashes, trunk.calls, trunk.conclude())
-            return outcome if trunk.patient else msgspec.structs.replace(outcome, digest="")
-        except Exception as error:  # noqa: BLE001  # of a property; whoever is told runs it again
-            return Outcome(number, tuple(trunk.crashes), trunk.calls, error=told(error))
+            trunk.follow(self._calls, _struck(trunk), ask)
+            trunk.calm()
+        except BaseException as error:
+            if branches.here:
+                recovery.end(Outcome(recovery.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
+            raise
+        if branches.here:
+            recovery.end(_conclude(recovery.number, trunk))
+        branches.wait()
+
+    def _replay_missing(self, plan: Plan, order: _Order, jobs: int) -> None:
+        """Replay from the start every run that has no outcome yet, each in a child process if possible."""
+        queue = deque(order.missing())
+        running: dict[int, Outcome] = {}
+
+        def finish(outcomes: Sequence[Outcome]) -> None:
+            order.add(outcomes)
+            queue.extendleft(reversed(outcomes[1:]))  # second crashes, which the replay has only listed
+
+        def hear(ticket: int, data: bytes) -> None:
+            wanted = running.pop(ticket)
+            finish(_decode(data) if data else [_died(wanted.number, wanted.crashes)])
+
+        branches = Branches(jobs, hear)
+        ticket = 0
+        try:
+            while queue:
+                ticket += 1
+                wanted = running[ticket] = queue.popleft()
+                replay = partial(self._replay, plan, wanted.number, wanted.crashes, patient=wanted.number in plan.patient)
+                forked = _forked(branches, ticket)
+                if forked:
+                    branches.run(lambda: _encode(replay()))  # noqa: B023  # called at once
+                if forked is None:
+                    del running[ticket]
+                    finish(replay())
+                if not queue:
+                    branches.wait()
+        finally:
+            branches.close()
 
     def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[Outcome]:
-        """The same without copies: the run with this crash from its beginning, then those with a second one."""
-        seconds: list[Crash] = []
-        outcome = self._from_the_beginning(number, (crash,), seconds, patient=patient)
-        return [outcome, *(self._from_the_beginning(number, (crash, second), [], patient=patient) for second in seconds)]
+        """Run one crash from the start in this process, then each second crash after it.  Return their outcomes."""
+        replay = partial(self._replay, self.plan(), number, patient=patient)
+        first, *seconds = replay((crash,))
+        return [first, *(replay(second.crashes)[0] for second in seconds)]
 
-    def _told_alone(self, number: int, crash: Crash, *, patient: bool) -> list[Outcome]:
-        """In a copy, out of which no error may come."""
-        try:
-            return self.alone(number, crash, patient=patient)
-        except BaseException as error:  # noqa: BLE001  # whoever is told runs it again
-            return [Outcome(number, (crash,), 0, error=type(error).__name__)]
-
-    def _from_the_beginning(self, number: int, crashes: tuple[Crash, ...], seconds: list[Crash], *, patient: bool) -> Outcome:
-        """The outcome of a run with these crashes; `seconds` gets what could follow on a single one."""
-        state = _Copy(None, self._choice(0))
+    def _replay(self, plan: Plan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[Outcome]:
+        """Run the workload with these crashes.  Return the outcome, and a placeholder for each second crash that could follow."""
+        recovery = _Recovery(None, self._choice())
+        route = _Route(plan)
 
         def ask(point: Point, machine: Machine) -> Crash | None:
             struck = len(trunk.crashes)
-            if struck < len(crashes) and crashes[struck].point == point:
-                state.begin(number, crashes[struck], machine.incarnation)
+            if not struck and not route.follows(point, machine):
+                trunk.last = 0
+            elif struck < len(crashes) and crashes[struck].point == point:
+                recovery.begin(number, crashes[struck], machine.incarnation)
                 return crashes[struck]
-            if struck == 1 and len(crashes) == 1 and state.recovers(point, machine):
-                seconds.extend(state.choice.at(point, machine)[0])
+            elif struck == len(crashes) == 1:
+                recovery.second(point, machine)
             return None
 
         trunk = Trunk.of(self.workload, self._scenario)
         trunk.again, trunk.patient = self._again, patient
         try:
             trunk.follow(self._calls, _struck(trunk), ask)
-            return self._judged(number, trunk)
+            trunk.calm()
+            if len(trunk.crashes) < len(crashes):
+                cause = "the recovery took another course in a second run" if trunk.crashes else route.departure()
+                return [Outcome(number, crashes, trunk.calls, Status.UNKNOWN.value, reason=cause, reached=False)]
+            return [_conclude(number, trunk), *recovery.outcomes()]
+        except Exception as error:  # noqa: BLE001  # the caller runs it again, and reports the error
+            return [Outcome(number, crashes, trunk.calls, error=told(error))]
         finally:
             trunk.close()
 
 
-class _Choice:
-    """Which crashes to try at a boundary: a pure function of the boundaries so far."""
+class _Route:
+    """Compare a run with the plan, boundary by boundary."""
 
-    def __init__(self, samples: int, *, together: bool, exhaustive: bool) -> None:
-        self._together = together
-        self._sampling = Sampling(samples)
-        self._remains = Remains(exhaustive=exhaustive)
-        self._kinds: set[tuple[str, str, str]] = set()
+    def __init__(self, plan: Plan) -> None:
+        self._steps = iter(plan.steps)
+        self._departure = ""
 
-    def at(self, point: Point, machine: Machine) -> tuple[list[Crash], int]:
-        """Those that would leave something new, and how many others there are."""
-        if machine.role != "system" and (self._together or not machine.disk_operations):
-            return [], 0  # an outsider that keeps nothing has nothing to lose
-        pending = self._remains.disk(machine, point.event).pending
-        every = [KILL, "none", *(["all"] if pending else []), *self._sampling.at(point.host, point.event, pending)]
-        fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
-        return fresh, len(every) - len(fresh)
+    def follows(self, point: Point, machine: Machine) -> bool:
+        """Return True if the run has matched the plan up to and including this boundary."""
+        if not self._departure:
+            expected, found = next(self._steps, None), Step.of(point, machine)
+            if expected != found:
+                self._departure = f"the first run reached {expected or 'its end'}, where a second run reached {found}"
+        return not self._departure
 
-    def patient(self, crash: Crash) -> bool:
-        """Whether the run with a crash takes its time: with the first of its kind at this kind of boundary of this host."""
-        kind = crash.point.host, crash.point.event, crash.keep.partition(":")[0]
-        known = kind in self._kinds
-        self._kinds.add(kind)
-        return not known
+    def departure(self) -> str:
+        """Describe where a run that has ended left the plan."""
+        return self._departure or f"the first run reached {next(self._steps, 'more boundaries')}, where a second run had ended"
 
 
-class _Copy:
-    """What a copy knows of itself: the number of its crash, and the outcomes of second crashes, which copies of its own have told."""
+class _Recovery:
+    """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if it has `branches`."""
 
-    def __init__(self, branches: Branches | None, choice: _Choice) -> None:
-        self.branches = branches
+    def __init__(self, branches: Branches | None, choice: Choice) -> None:
         self.number = 0
-        self._seconds = 0
-        self._outcomes: list[tuple[int, Outcome]] = []
-        self.choice = choice
+        self._branches = branches
+        self._choice = choice
+        self._first: tuple[Crash, ...] = ()
+        self._outcomes: list[Outcome] = []
         self._host = ""
         self._incarnation = 0
         self._sent = self._over = False
 
     def begin(self, number: int, crash: Crash, incarnation: int) -> None:
-        """This copy is for that crash."""
-        self.number, self._host, self._incarnation = number, crash.point.host, incarnation
-        if self.branches is not None:
-            self.branches.heard = self._hear
-            self.branches.limit = 1
+        """Note the first crash."""
+        self.number, self._first, self._host, self._incarnation = number, (crash,), crash.point.host, incarnation
+        if self._branches is not None:
+            self._branches.heard = self._hear
+            self._branches.limit = 1
 
-    def end(self, outcome: Outcome) -> NoReturn:
-        """Say what came of this copy and of its own, and end."""
-        assert self.branches is not None, "without copies there is nobody to tell"
-        self.branches.wait()
-        own = sorted(self._outcomes, key=lambda told: told[0])
-        self.branches.say(_encode([outcome, *(second for _, second in own)]))
-
-    def next(self) -> int:
-        """The place of another second crash."""
-        self._seconds += 1
-        return self._seconds
-
-    def alone(self) -> None:
-        """This copy is for a second crash, and says nothing of the others."""
-        self._outcomes.clear()
+    def second(self, point: Point, machine: Machine) -> Crash | None:
+        """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
+        for crash in self._choice.at(point, machine)[0] if self.recovers(point, machine) else ():
+            self._outcomes.append(Outcome(self.number, (*self._first, crash), 0, error=_REPLAY))
+            if self._branches is not None and _forked(self._branches, len(self._outcomes) - 1):
+                self._outcomes.clear()
+                return crash
+        return None
 
     def _hear(self, place: int, data: bytes) -> None:
-        self._outcomes += [(place, outcome) for outcome in _decoder.decode(data)] if data else []
+        self._outcomes[place] = _decode(data)[0] if data else _died(self.number, self._outcomes[place].crashes)
+
+    def outcomes(self) -> list[Outcome]:
+        """Wait for the children.  Return the outcome of each second crash, or a placeholder if it had no child."""
+        if self._branches is not None:
+            self._branches.wait()
+        return self._outcomes
+
+    def end(self, outcome: Outcome) -> NoReturn:
+        """In a child: send its outcome and those of its second crashes, and exit."""
+        assert self._branches is not None, "only a child has a parent to send to"
+        self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
 
     def recovers(self, point: Point, machine: Machine) -> bool:
         """Whether the host that crashed is still recovering: until it has sent something, and as long as it says that it is.
 
-        The boundary behind its first message belongs to that, since whoever got the message has learnt what was recovered.
+        The boundary after its first message still counts, since the receiver has learnt what was recovered.
         """
         if point.host != self._host or machine.incarnation != self._incarnation + 1:
             return False
@@ -317,36 +349,65 @@ class _Copy:
 
 
 class _Order:
-    """Tells outcomes in the order of their numbers, whichever came first."""
+    """Collect outcomes as they come, and pass on those of each crash in the order of the numbers."""
 
-    def __init__(self, numbers: Sequence[int], tell: Callable[[Sequence[Outcome]], object]) -> None:
+    def __init__(self, plan: Plan, numbers: Sequence[int], tell: Callable[[Sequence[Outcome]], object]) -> None:
         self._numbers = deque(numbers)
         self._tell = tell
-        self._held: dict[int, Sequence[Outcome]] = {}
+        self._held: dict[int, dict[tuple[Crash, ...], Outcome]] = {}
+        for number in numbers:
+            crashes = (plan.crashes[number],)
+            self._held[number] = {crashes: Outcome(number, crashes, 0, error=_REPLAY)}
 
-    def add(self, number: int, outcomes: Sequence[Outcome]) -> None:
-        """One crash has its outcomes."""
-        self._held[number] = outcomes
-        while self._numbers and self._numbers[0] in self._held:
-            self._tell(self._held.pop(self._numbers.popleft()))
+    def add(self, outcomes: Sequence[Outcome]) -> None:
+        """Enter outcomes, each in place of its placeholder."""
+        for outcome in outcomes:
+            self._held[outcome.number][outcome.crashes] = outcome
+        while self._numbers and all(outcome.error != _REPLAY for outcome in self._held[self._numbers[0]].values()):
+            self._tell(list(self._held.pop(self._numbers.popleft()).values()))
+
+    def missing(self) -> list[Outcome]:
+        """Return the placeholders that are left."""
+        return [outcome for outcomes in self._held.values() for outcome in outcomes.values() if outcome.error == _REPLAY]
 
 
-_decoder = msgspec.msgpack.Decoder(list[Outcome])
+_decode = msgspec.msgpack.Decoder(list[Outcome]).decode
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def _decoded(data: bytes, number: int, crash: Crash) -> Sequence[Outcome]:
-    return _decoder.decode(data) if data else [Outcome(number, (crash,), 0, error="its process ended before it had an outcome")]
+def _forked(branches: Branches, number: int) -> bool | None:
+    """Fork.  Return True in the child, False in the parent, and None if the process cannot be forked now."""
+    try:
+        return branches.split(number) if possible() else None
+    except ForkError:
+        return None
+
+
+def _died(number: int, crashes: tuple[Crash, ...]) -> Outcome:
+    return Outcome(number, crashes, 0, error="its process ended before it had an outcome")
 
 
 def _struck(trunk: Trunk) -> frozenset[str]:
-    """Who can crash: the system's hosts, and outsiders, which may keep something too."""
+    """Return the hosts that can crash: those of the system, and outsiders, which may have files too."""
     return frozenset(name for name, machine in trunk.world.machines.items() if machine.role in ("system", "outsider"))
 
 
+def _conclude(number: int, trunk: Trunk) -> Outcome:
+    """Finish a run that has crashed, and return its outcome."""
+    try:
+        outcome = judged(number, trunk.crashes, trunk.calls, trunk.conclude())
+        return outcome if trunk.patient else msgspec.structs.replace(outcome, digest="")
+    except Exception as error:  # noqa: BLE001  # of a property; the caller runs it again, and reports the error
+        return Outcome(number, tuple(trunk.crashes), trunk.calls, error=told(error))
+
+
 def judged(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> Outcome:
-    """What a record says of the crashes in it."""
-    failure = record.failure
-    told_of = (*failure.signature, failure.reason) if failure is not None else ("", "", "")
-    status = record.status if failure is None else Status.INVALID
-    return Outcome(number, tuple(crashes), calls, status.value, *told_of, digest=record.digest)
+    """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
+    outcome = partial(Outcome, number, tuple(crashes), calls, digest=record.digest)
+    if record.failure is not None:
+        return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason)
+    if sum(strike.struck for strike in record.strikes) < len(crashes):
+        effect = next((strike.effect for strike in record.strikes if not strike.struck), "never-reached")
+        return outcome(Status.UNKNOWN.value, reason=f"the crash was not injected ({effect})", reached=False)
+    undecided = next((verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN), None)
+    return outcome(record.status.value) if undecided is None else outcome(record.status.value, undecided.name, "", undecided.reason)

@@ -12,6 +12,7 @@ import msgspec
 
 from ...properties.output import write_whole
 from ...report.crashes import Row
+from ..sources import LocalSources, Source
 from .crash import KILL, Crash, Outcome
 from .survey import Crossed
 
@@ -36,13 +37,20 @@ class Violation(msgspec.Struct):
 
 
 class Tally(msgspec.Struct):
-    """What is known so far.  `next` is the number of the first crash that has no outcome yet, of `total`."""
+    """What is known so far.  `next` is the number of the first crash that has no outcome yet, of `total`.
+
+    `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
+    `sources` identifies the code that ran.
+    """
 
     total: int = 0
     next: int = 0
     left_out: int = 0
     rows: list[Row] = []
     violations: list[Violation] = []
+    unreached: str = ""
+    undecided: str = ""
+    sources: dict[str, Source] = {}
 
     def expect(self, boundaries: Iterable[Crossed], total: int, left_out: int = 0) -> None:
         """What there is to do, and how many crashes are left out on demand.
@@ -64,13 +72,19 @@ class Tally(msgspec.Struct):
         for outcome in outcomes:
             last = outcome.crashes[-1]
             row = self._row(last.point.host, last.point.event)
+            if not outcome.reached:
+                row.unreached += 1
+                self.unreached = self.unreached or outcome.reason
+                continue
             if len(outcome.crashes) > 1:
                 row.again += 1
             elif last.keep == KILL:
                 row.kills += 1
             else:
                 row.power_losses += 1
-            row.undecided += outcome.verdict == "unknown"
+            if outcome.verdict == "unknown":
+                row.undecided += 1
+                self.undecided = self.undecided or ": ".join(filter(None, (outcome.property, outcome.reason)))
             if outcome.verdict == "invalid":
                 row.failed[outcome.property] = row.failed.get(outcome.property, 0) + 1
                 found = next((v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind)), None)
@@ -128,10 +142,14 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
     if found.format != FORMAT:
         raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
     found.asked.setdefault("exhaustive", True)  # as all were before one could choose
+    found.asked.setdefault("states", asked.get("states"))  # an older file has other crashes, unless their number is the same
     for name, value in asked.items():
         if found.asked.get(name) != value:
             what = (
                 "the scenario's code has changed since" if name == "code" else f"{name} was {found.asked.get(name)!r} then, not {value!r}"
             )
             raise KeptError(f"{path} is of another survey: {what}.  Leave out --resume to begin anew")
+    changed = LocalSources().first_difference(found.tally.sources)
+    if changed is not None:
+        raise KeptError(f"{path} is of another survey: {changed} has changed since.  Leave out --resume to begin anew")
     return found.tally

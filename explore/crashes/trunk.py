@@ -82,7 +82,11 @@ class Trunk(Session):
         self.crossings[machine.name, event] += 1
         point = Point(machine.name, event, self.crossings[machine.name, event], self.world.now, str(machine.observed.get("phase", "")))
         with running.outside():
-            crash = self.ask(point, machine)
+            try:
+                crash = self.ask(point, machine)
+            except Exception as error:  # noqa: BLE001  # raised here, it would reach the host's code, which might swallow it
+                self.world.fail(error)
+                return False
         if crash is None:
             return False
         self.crashes.append(crash)

@@ -11,14 +11,18 @@ import msgspec
 
 from ...properties.history import Value
 from ...properties.verdict import Status
-from ...sim.authors import told
+from ...report.crashes import Coverage
+from ...sim.authors import AuthorError, told
+from ...sim.schedule import Schedule
+from ...sim.session import run
 from ...sim.watchdog import watchdog
 from ..catalog import find_scenario
-from .crash import Outcome
-from .survey import Crossed, Survey, thinned
+from ..sources import LoadedSources, Source
+from .crash import Crash, Outcome
+from .survey import Crossed, Survey, judged, schedule_with, thinned
 from .workload import workload
 
-__all__ = ["Asked", "Begun", "Broken", "Ended", "Told", "decode", "serve"]
+__all__ = ["Asked", "Begun", "Broken", "Ended", "Told", "decode", "rerun", "serve"]
 
 
 class Asked(msgspec.Struct, frozen=True):
@@ -38,15 +42,24 @@ class Asked(msgspec.Struct, frozen=True):
     jobs: int = 1
     settings: Mapping[str, Value] | None = None
     """Those of the workload, as whoever asks has chosen them."""
+    states: int | None = None
+    workload: Schedule | None = None
+    """The workload, if the caller has drawn it.  Drawing it runs the scenario, which may leave state in imported modules."""
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
-    """The run without a crash: its boundaries, how many crashes are to come of them, how many are left out, and how it ended."""
+    """The run without a crash: its boundaries, how many crashes are to come of them, how many are left out, and how it ended.
+
+    `outcome` has the details of its verdict, and `sources` the modules that it loaded.
+    """
 
     boundaries: tuple[Crossed, ...]
     crashes: int
     left_out: int
     verdict: Status
+    outcome: Outcome = Outcome(0, (), 0)
+    coverage: Coverage = msgspec.field(default_factory=Coverage)
+    sources: dict[str, Source] = {}
 
 
 class Told(msgspec.Struct, frozen=True, tag="told"):
@@ -86,8 +99,9 @@ def serve(connection: Connection, asked: Asked) -> None:
 
     watchdog.limit = 0.0  # from the beginning: its thread would be missing in every copy
     try:
+        sources = LoadedSources()
         scenario = find_scenario(asked.scenario)
-        schedule = workload(
+        schedule = asked.workload or workload(
             scenario,
             asked.operations,
             seed=asked.seed,
@@ -97,12 +111,29 @@ def serve(connection: Connection, asked: Asked) -> None:
             reference=asked.scenario,
             settings=asked.settings,
         )
-        survey = Survey(scenario, schedule, samples=asked.samples, again=asked.again, together=asked.together, exhaustive=asked.exhaustive)
-        plan = survey.plan()
+        options = {name: getattr(asked, name) for name in ("states", "samples", "again", "together", "exhaustive")}
+        survey = Survey(scenario, schedule, **options)
+        plan = survey.plan(sources)
         numbers = thinned(plan.crashes, asked.most)
-        say(Begun(plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), plan.record.status))
-        if plan.record.failure is None:
+        verdict = Status(plan.outcome.verdict)
+        say(Begun(plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), verdict, plan.outcome, plan.coverage, plan.sources))
+        if verdict is not Status.INVALID:
             survey.carry_out(tell, numbers[asked.first :], jobs=asked.jobs)
         say(Ended())
     except Exception as error:  # noqa: BLE001  # of the scenario; whoever asked says it
-        say(Broken(told(error)))
+        say(_broken(error))
+
+
+def rerun(connection: Connection, workload: Schedule, number: int, crashes: Sequence[Crash], calls: int) -> None:
+    """Run a workload with these crashes as `killpoint replay` would, and send the outcome.  Call it in a new process."""
+    message: Message
+    try:
+        record = run(schedule_with(workload, crashes, calls), find_scenario(workload.scenario))
+        message = Told((judged(number, crashes, calls, record),))
+    except Exception as error:  # noqa: BLE001  # of the scenario; the caller reports it
+        message = _broken(error)
+    connection.send_bytes(msgspec.msgpack.encode(message))
+
+
+def _broken(error: Exception) -> Broken:
+    return Broken(str(error) if isinstance(error, AuthorError) else told(error))

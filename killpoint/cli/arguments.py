@@ -145,17 +145,23 @@ def _crashes(command: argparse.ArgumentParser) -> None:
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="another run (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
     command.add_argument(
+        "--states",
+        type=_count,
+        metavar="N",
+        help="try every disk state where a power loss can leave at most N, and sample elsewhere (default 8; for a plain script 256)",
+    )
+    command.add_argument(
         "--samples",
         type=_count,
         default=2,
         metavar="N",
-        help="power losses that keep a part of what was not synced, for each state of a disk (default 2)",
+        help="pseudo-random disk states in a sample, besides the classic ones (default 2)",
     )
     command.add_argument(
         "--most", type=_count, metavar="N", help="at most so many crashes, of each kind at each kind of boundary as many (default: all)"
     )
     command.add_argument(
-        "--exhaustive", action="store_true", help="also those that differ only in what other hosts have heard, of which some are left out"
+        "--exhaustive", action="store_true", help="also try all crashes that differ only in the messages sent within the system"
     )
     command.add_argument("--noise", action="store_true", help="disks take time; messages are late, overtake each other, and come twice")
     command.add_argument("--together", action="store_true", help="all hosts of the system crash at once, so that no replica helps")

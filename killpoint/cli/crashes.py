@@ -7,23 +7,26 @@ import shlex
 import signal
 import time
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from multiprocessing import get_context
+from multiprocessing.connection import Connection
 from pathlib import Path
 
 import msgspec
 from rich.progress import Progress
 
-from ..explore.crashes.crash import Outcome
-from ..explore.crashes.survey import judged, schedule_with
+from ..explore.crashes.crash import Crash, Outcome
+from ..explore.crashes.script import ENDED, Script
+from ..explore.crashes.survey import schedule_with, state_limit
 from ..explore.crashes.tally import Tally, Violation, keep, kept
-from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, serve
+from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
 from ..properties.verdict import Status
-from ..report.crashes import crash_table
-from ..report.wording import counted
+from ..report.crashes import Coverage, coverage_text, crash_table
+from ..report.wording import clean, counted
+from ..sim import codec
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.session import run as run_schedule
@@ -36,7 +39,7 @@ from .shrink import followed
 
 __all__ = ["run"]
 
-ASKED = ("scenario", "mutant", "operations", "seed", "samples", "again", "noise", "together", "exhaustive", "most")
+ASKED = ("scenario", "mutant", "operations", "seed", "states", "samples", "again", "noise", "together", "exhaustive", "most")
 """The options on which the outcomes depend."""
 
 SAVE_EVERY = 2.0
@@ -62,7 +65,7 @@ def run(options: Namespace) -> int:
         return FAILED
     if stopped:
         return INTERRUPTED
-    return UNKNOWN if any(row.undecided for row in survey.tally.rows) else VALID
+    return UNKNOWN if survey.gaps() else VALID
 
 
 class _Survey:
@@ -71,7 +74,13 @@ class _Survey:
     def __init__(self, options: Namespace) -> None:
         self.options = options
         self.scenario = sound_scenario(options.scenario, options.mutant)
+        options.states = state_limit(self.scenario, options.states)
         self.tally = Tally()
+        self.coverage = Coverage()
+        self._begun: Begun | None = None
+        self._drafts: dict[tuple[str, str], Path] = {}
+        self._unshrunk: dict[tuple[str, str], Path] = {}
+        """The files of failures that cannot be shrunk, by property and kind."""
         self.seconds = 0.0
         label = f"{self.scenario.label()}-{options.mutant}" if options.mutant else self.scenario.label()
         self.name = re.sub(r"[^A-Za-z0-9_.-]+", "-", label).strip(".-") or "scenario"
@@ -104,9 +113,11 @@ class _Survey:
             for message in self._messages(interrupt):
                 if isinstance(message, Begun):
                     self.tally.expect(message.boundaries, message.crashes, message.left_out)
+                    self._begun, self.coverage, self.tally.sources = message, message.coverage, message.sources
                     progress.update(task, total=message.crashes, completed=self.tally.next)
                     if message.verdict is Status.INVALID:
-                        self._fails_without_a_crash()
+                        first = message.outcome
+                        self.tally.violations.append(Violation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, Told):
                     for violation in self.tally.add([self._decided(outcome) for outcome in message.outcomes]):
                         self._save_failure(violation, progress)
@@ -127,43 +138,41 @@ class _Survey:
     def _messages(self, interrupt: Interruptible) -> Iterator[Message]:
         """What the process that does the work says, until it has ended or somebody has pressed Ctrl-C."""
         options = self.options
-        asked = Asked(
-            **{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, settings=self._workload.settings
-        )
-        context = get_context("spawn")
-        ear, mouth = context.Pipe(duplex=False)
-        worker = context.Process(target=serve, args=(mouth, asked), daemon=True)
-        with _uninterrupted():
-            worker.start()
-        mouth.close()
+        asked = Asked(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
         try:
-            while not interrupt:
-                if not ear.poll(LOOK_EVERY):
-                    continue
-                message = decode(ear.recv_bytes())
-                if isinstance(message, Ended):
-                    return
-                if isinstance(message, Broken):
-                    raise AuthorError(message.why)
-                yield message
+            with _spawned(serve, asked) as reader:
+                while not interrupt:
+                    if reader.poll(LOOK_EVERY):
+                        message = _receive(reader)
+                        if isinstance(message, Ended):
+                            return
+                        yield message
         except EOFError:
             raise AuthorError(f"the process that crashed {options.scenario} has ended by itself; --resume goes on") from None
-        finally:
-            ear.close()
-            worker.terminate()
-            worker.join()
 
     def _decided(self, outcome: Outcome) -> Outcome:
-        """An outcome that is one: where a run ended with an error, or its host never yielded, it is run again here.
+        """Return an outcome with a verdict.  A run that ended with an error, or whose host never yielded, is repeated with a watchdog.
 
         Raises:
             AuthorError: a property failed to judge the run.
         """
         if not outcome.error:
             return outcome
-        calls = outcome.calls or len(self._workload.actions)
-        record = run_schedule(schedule_with(self._workload, outcome.crashes, calls), self.scenario)
-        return judged(outcome.number, outcome.crashes, calls, record)
+        repeated = self._run_afresh(outcome.number, outcome.crashes, outcome.calls or len(self._workload.actions))
+        if self.options.again and len(outcome.crashes) == 1 and repeated.verdict == Status.VALID.value:
+            reason = f"no second crash was tried after a run failed ({outcome.error})"
+            return msgspec.structs.replace(repeated, verdict=Status.UNKNOWN.value, reason=reason)
+        return repeated
+
+    def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> Outcome:
+        """Run the workload with these crashes in a new process, where no earlier run has left state in imported modules."""
+        try:
+            with _spawned(rerun, self._workload, number, crashes, calls) as reader:
+                message = _receive(reader)
+        except EOFError:
+            return Outcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died")
+        assert isinstance(message, Told)
+        return message.outcomes[0]
 
     def _keep(self) -> None:
         try:
@@ -171,11 +180,26 @@ class _Survey:
         except OSError as error:
             raise UsageError(f"what has come out so far cannot be saved in {self.path}: {error.strerror}") from None
 
-    def _fails_without_a_crash(self) -> None:
-        record = run_schedule(self._workload, self.scenario)
-        if record.failure is not None:
-            name, kind = record.failure.signature
-            self.tally.violations.append(Violation(name, kind, record.failure.reason, (), len(self._workload.actions), 1))
+    def gaps(self) -> list[str]:
+        """Return a sentence for each reason why a sweep that has ended without a failure is still no pass."""
+        tally, begun = self.tally, self._begun
+        if begun is None or begun.verdict is Status.INVALID:
+            return []
+        gaps = []
+        if unreached := sum(row.unreached for row in tally.rows):
+            gaps.append(
+                f"{unreached:,} of the planned crashes did not happen: {tally.unreached}.  "
+                "Every run must do the same up to its crash: look for state or randomness that Killpoint does not control."
+            )
+        if undecided := sum(row.undecided for row in tally.rows):
+            gaps.append(f"The verdict is undecided after {undecided:,} of the crashes: {tally.undecided or 'see the table'}.")
+        if begun.verdict is Status.UNKNOWN:
+            gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
+        if issubclass(self.scenario, Script) and not any(boundary.event == ENDED for boundary in begun.boundaries):
+            gaps.append("main() had not returned after one virtual second of awaiting, and the rest of it was not crashed: await less.")
+        if not tally.total:
+            gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host crossed a boundary'}.")
+        return gaps
 
     # -- failures ---------------------------------------------------------------------------------
 
@@ -189,7 +213,7 @@ class _Survey:
             return  # told by `shrink`
         path = save(record, self.scenario, self.options.out, self.name)
         draft = path.with_name(file_name(self.name, record).replace(".json", UNSHRUNK))
-        path.replace(draft)
+        self._drafts[violation.property, violation.kind] = path.replace(draft)
         if not self.options.json:
             said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk when all crashes are done."
             progress.console.print(said, soft_wrap=True, markup=False)
@@ -204,15 +228,32 @@ class _Survey:
         findings = []
         for violation in self.tally.violations:
             record = self._record(violation)
-            if record.failure is None:
-                again = "`killpoint determinism` says where runs differ"
-                raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), and does not in a second run: {again}")
+            if record.failure is None or self._record(violation).digest != record.digest:
+                self._save_unshrunk(violation)
+                continue
             shrinker = followed(self._sized, record, progress, Pulse(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat)
             try:
                 findings.append(found(self._sized, shrinker, folder=self.options.out, name=self.name))
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         return findings
+
+    def _save_unshrunk(self, violation: Violation) -> None:
+        """Save a failure that this process cannot repeat, if a new process can."""
+        outcome = self._run_afresh(0, violation.crashes, violation.calls)
+        if outcome.verdict != Status.INVALID.value:
+            again = "`killpoint determinism` says where runs differ"
+            raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), and does not in a second run: {again}")
+        path = self.options.out / f"{self.name}-{outcome.digest[:8]}.json"
+        failure = codec.Failure(outcome.property, outcome.kind, outcome.reason, outcome.digest)
+        schedule = schedule_with(self._workload, violation.crashes, violation.calls)
+        try:
+            codec.write(path, schedule, failure=failure, code=str(self.asked["code"]))
+        except OSError as error:
+            raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
+        if (draft := self._drafts.get((violation.property, violation.kind))) is not None:
+            draft.unlink(missing_ok=True)
+        self._unshrunk[violation.property, violation.kind] = path
 
     # -- telling ----------------------------------------------------------------------------------
 
@@ -221,7 +262,7 @@ class _Survey:
         options = self.options
         words = ["killpoint", "crashes", options.scenario, "--operations", str(options.operations), "--seed", str(options.seed)]
         words += ["--mutant", options.mutant] if options.mutant else []
-        words += ["--samples", str(options.samples)]
+        words += ["--states", str(options.states), "--samples", str(options.samples)]
         words += ["--most", str(options.most)] if options.most is not None else []
         words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
@@ -240,15 +281,32 @@ class _Survey:
         )
         if any(not violation.crashes for violation in tally.violations):
             lines.append("It fails without any crash, so none was tried.")
+        elif tally.total and not (stopped or tally.unreached):
+            lines.append(self._coverage_line())
         if tally.left_out:
             lines.append(f"{tally.left_out:,} more were left out, since --most is {self.options.most:,}.")
         for finding in findings:
             lines += ["", *finding.lines()]
+        for violation in tally.violations:
+            if (path := self._unshrunk.get((violation.property, violation.kind))) is not None:
+                lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
+                lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
+                lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
         if stopped:
             lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To go on:", f"    {self._command()}"]
+        elif gaps := self.gaps():
+            lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
         elif not tally.violations:
-            lines += ["Every property held after every crash."]
+            lines += [f"Every property held after every crash{' that was tried' if self.coverage.sampled or tally.left_out else ''}."]
         show(lines)
+
+    def _coverage_line(self) -> str:
+        line = coverage_text(self.coverage, self.options.states)
+        if self.options.together:
+            line += "  This counts the disk of the host at the boundary."
+        if self.options.again:
+            line += "  Second crashes have the same limit, and are not counted here."
+        return f"{line}  This is the plan, before --most." if self.tally.left_out else line
 
     def print_json(self, findings: list[Finding], *, stopped: bool) -> None:
         """The same for programs, with hosts apart."""
@@ -261,12 +319,16 @@ class _Survey:
             if finding is not None and finding.record.failure is not None:
                 plain |= {**as_plain(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
                 plain |= {"confirmed": finding.confirmation.same}
+            elif (path := self._unshrunk.get((violation.property, violation.kind))) is not None:
+                plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)
-        undecided = any(row.undecided for row in tally.rows)
+        gaps = [] if stopped else self.gaps()
         print_json(
             {
                 **self.asked,
-                "verdict": "invalid" if failures else "unknown" if undecided or stopped else "valid",
+                "verdict": "invalid" if failures else "unknown" if gaps or stopped else "valid",
+                "unknown": gaps,
+                "disk_states": self.coverage,
                 "interrupted": stopped,
                 "crashes": tally.crashes,
                 "left_out": tally.left_out,
@@ -277,6 +339,36 @@ class _Survey:
                 "failures": failures,
             }
         )
+
+
+@contextmanager
+def _spawned(target: Callable[..., None], *arguments: object) -> Iterator[Connection]:
+    """Call `target(connection, *arguments)` in a new process, and yield the reading end.  The process is ended afterwards."""
+    context = get_context("spawn")
+    reader, writer = context.Pipe(duplex=False)
+    process = context.Process(target=target, args=(writer, *arguments), daemon=True)
+    with _uninterrupted():
+        process.start()
+    writer.close()
+    try:
+        yield reader
+    finally:
+        reader.close()
+        process.terminate()
+        process.join()
+
+
+def _receive(reader: Connection) -> Message:
+    """Return the next message of a worker process.
+
+    Raises:
+        AuthorError: the scenario raised an error there.
+        EOFError: the process has died.
+    """
+    message = decode(reader.recv_bytes())
+    if isinstance(message, Broken):
+        raise AuthorError(message.why)
+    return message
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from crash_runs import NAMELESS, READ_NOT_SYNCED, STORE, TWICE, WRONG, Written, 
 from killpoint.explore.crashes import survey
 from killpoint.explore.crashes.crash import KILL, Crash, Outcome, Point
 from killpoint.explore.crashes.left import Remains
+from killpoint.explore.crashes.plan import Choice
 from killpoint.explore.crashes.survey import Survey, schedule_with, thinned
 from killpoint.explore.crashes.workload import workload
 from killpoint.model.civictrust.scenario import CivicTrust
@@ -81,7 +82,7 @@ def test_a_run_that_ends_early_judges_as_one_that_takes_its_time(written: Writte
     scenario = written("store", WRONG)
     early = surveyed(scenario, 8, samples=0)
     assert any(not outcome.digest for outcome in early)
-    monkeypatch.setattr(survey._Choice, "patient", lambda _self, _crash: True)
+    monkeypatch.setattr(Choice, "patient", lambda _self, _crash: True)
     late = surveyed(scenario, 8, samples=0)
     assert all(outcome.digest for outcome in late)
     assert [(each.verdict, each.property, each.kind) for each in early] == [(each.verdict, each.property, each.kind) for each in late]

@@ -1,0 +1,111 @@
+"""The plan of a crash sweep: the workload runs once without a crash, and the crashes to try at each boundary are noted."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from ...report.crashes import Coverage
+from ...sim.disk_states import COUNTLESS
+from ...sim.record import Record
+from ..sources import Source
+from .crash import KILL, Crash, Outcome, Point
+from .left import Remains, Sampling
+
+if TYPE_CHECKING:
+    from ...sim.machine import Machine
+
+__all__ = ["Choice", "Crossed", "Plan", "Step"]
+
+
+class Crossed(msgspec.Struct):
+    """A kind of boundary of one host: how often it was crossed, and how many crashes there were skipped as seen before."""
+
+    host: str
+    event: str
+    crossed: int = 0
+    skipped: int = 0
+
+
+class Step(msgspec.Struct, frozen=True):
+    """A boundary of a run, with the lines that were logged by then and the bytes in the host's files."""
+
+    point: Point
+    lines: int
+    size: int
+
+    @classmethod
+    def of(cls, point: Point, machine: Machine) -> Step:
+        """Describe the boundary that a machine is crossing."""
+        return cls(point, len(machine.world.logs), sum(machine.disk.files().values()))
+
+    def __str__(self) -> str:
+        point = self.point
+        return f"{point.event} number {point.ordinal} of {point.host} at {point.time:.6f} s (lines: {self.lines}, bytes: {self.size})"
+
+
+class Plan(msgspec.Struct, frozen=True):
+    """The crashes of a sweep in order, and the run without a crash from which they were planned.
+
+    Attributes:
+        crashes: The crashes to try.
+        boundaries: The boundaries by host and kind.
+        steps: Every boundary in order.  Each later run must repeat them up to its crash.
+        patient: The numbers of the crashes whose calm phase has its full length.
+        coverage: How many of the possible disk states the crashes cover.
+        outcome: How the run without a crash ended.
+        sources: The modules that this run loaded.
+        rerun: A function that repeats this run, for `record`.
+    """
+
+    crashes: tuple[Crash, ...]
+    boundaries: tuple[Crossed, ...]
+    steps: tuple[Step, ...]
+    patient: frozenset[int]
+    coverage: Coverage
+    outcome: Outcome
+    sources: dict[str, Source]
+    rerun: Any = None
+
+    @property
+    def record(self) -> Record:
+        """The record of the run without a crash.  Cost: one run in this process."""
+        record: Record = self.rerun()
+        return record
+
+
+class Choice:
+    """Choose the crashes to try at each boundary.  The choice is a pure function of the boundaries so far."""
+
+    def __init__(self, states: int, samples: int, *, together: bool, exhaustive: bool, script: bool) -> None:
+        self.coverage = Coverage()
+        self._states = states
+        self._sampling = Sampling(samples, everywhere=script)
+        self._together = together
+        self._remains = Remains(exhaustive=exhaustive)
+        self._kinds: set[tuple[str, str, str]] = set()
+
+    def at(self, point: Point, machine: Machine) -> tuple[list[Crash], int]:
+        """Return the crashes that would leave something new, and the number of the others."""
+        if machine.role != "system" and (self._together or not machine.disk_operations):
+            return [], 0  # an outsider without files has nothing to lose
+        disk = self._remains.disk(machine)
+        states = disk.states(self._states, 0)
+        if states.complete:
+            self.coverage.complete += 1
+        else:
+            states = disk.states(self._states, self._sampling.at(point.host, point.event, disk.version))
+            self.coverage.sampled += 1
+            self.coverage.covered += len(states.keeps)
+            self.coverage.possible = min(self.coverage.possible + states.total, COUNTLESS)
+        every = [KILL, *states.keeps.values()]
+        fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
+        return fresh, len(every) - len(fresh)
+
+    def patient(self, crash: Crash) -> bool:
+        """Return True for the first crash of its kind at this kind of boundary of this host.  Its calm phase has the full length."""
+        kind = crash.point.host, crash.point.event, crash.keep.partition(":")[0]
+        known = kind in self._kinds
+        self._kinds.add(kind)
+        return not known
