@@ -51,15 +51,16 @@ def measure(name: str, settings: dict[str, Value], operations: int, every: int, 
     began, used = time.monotonic(), processor()
     scenario = find_scenario(name)
     survey = Survey(scenario, workload(scenario, operations, settings=settings))
-    drawn, drew = time.monotonic(), processor()
     plan = survey.plan()
     planned, took = time.monotonic(), processor()
+    survey.carry_out(lambda _outcomes: None, ())
+    followed, spent = time.monotonic(), processor()
     outcomes: list[Outcome] = []
     survey.carry_out(outcomes.extend, range(0, len(plan.crashes), every), jobs=jobs)
     share = len(plan.crashes) / max(len(outcomes), 1)
-    # The run that all crashes have in common takes as long as the plan, however many there are.
-    seconds = 2 * planned - began - drawn + (time.monotonic() - planned - (planned - drawn)) * share
-    processors = 2 * took - used - drew + (processor() - took - (took - drew)) * share
+    # The run that all crashes have in common takes the same time, however many there are.
+    seconds = followed - began + (time.monotonic() - followed - (followed - planned)) * share
+    processors = spent - used + (processor() - spent - (spent - took)) * share
     wrong = sum(outcome.verdict != "valid" or bool(outcome.error) for outcome in outcomes)
     crossed = sum(row.crossed for row in plan.boundaries)
     said = f"   {wrong} did not hold" if wrong else ""
