@@ -18,6 +18,7 @@ that had been tried in vain.
 - **The write that a power loss tore**, among a few calls and without noise (`losses` in `sketch.py`).
 - **Evolutionary search** (`population.py`), where more than six actions or any noise is left.  Several independent searches take turns
   with the steps below.
+- **Long outages** (`outages.py`) in place of all faults and noise, after each evolutionary search that has stagnated.
 - **Endings** (`endings.py`), where many actions are left or noise matters: a few of the last ones, soon after the beginning.
 - **A slow part** instead of noise, where more than a handful of actions is left (`stories.py`).
 - **Trouble** around the few calls that are left, where noise matters: hosts that do not hear of one, or crash meanwhile (`stories.py`).
@@ -58,7 +59,9 @@ from .arming import armed_late
 from .census import Crossing, crossed
 from .endings import ending
 from .exchange import exchanges, recurrences, reorderings
+from .generate import fault_mix
 from .idle import without_idle
+from .outages import one_call_each, outage
 from .population import Population
 from .simpler import lulls, moved, pinned, renumbered, simpler_actions, time_of, variant, without_life
 from .size import READABLE, load, noisy, size
@@ -113,6 +116,9 @@ PATIENCE = 80
 STAGNATION = (100, 300, 600, 600, 600)
 """After how many candidates without progress each evolutionary search of a round ends.  The first are short, so that other steps soon
 get a turn."""
+
+OUTAGES = 200
+"""How many schedules with long outages make a step."""
 
 MOMENTS = 60
 """How many quiet schedules with other times are tried where noise seems to matter."""
@@ -218,7 +224,7 @@ class Shrinker(Trials):
         steps = self._greedy_steps()
         if self._readable:
             return steps
-        first, *others = (partial(self._evolve, number) for number in range(len(STAGNATION)))
+        first, *others = (partial(self._search, number) for number in range(len(STAGNATION)))
         for number, search in enumerate(others, 1):
             steps.insert(4 * number - 1, search)  # three greedy steps between two searches
         if len(self._now.actions) > LONG:  # deleting these one by one may take all the time there is
@@ -244,7 +250,11 @@ class Shrinker(Trials):
             steps = [self._reduce, *quieting, *endings[:AT_FIRST], *closely]
             more = [partial(self._trouble_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
             return [*steps, *endings[AT_FIRST:], self._exchange, *sketches, *apart, *more]
-        return [self._reduce, *closely, self._exchange, *sketches, *apart[: len(self._now.actions) > HANDFUL]]
+        steps = [self._reduce, *closely, self._exchange, *sketches]
+        if len(self._now.actions) <= HANDFUL:
+            return steps
+        outages = [partial(self._try_outages, first) for first in (0, OUTAGES)] if self._readable else []  # else they follow the searches
+        return [*steps, *outages, apart[0]]
 
     def _reduce(self, *, thorough: bool = True) -> None:
         """Remove noise and actions; if `thorough`, also under other settings."""
@@ -261,6 +271,25 @@ class Shrinker(Trials):
         self._quieten()
         self._tidy()
         self._delete_parts(4 * PARTS)
+
+    def _search(self, number: int) -> None:
+        """Run one evolutionary search.  If it makes no progress, try long outages."""
+        before = self._kept
+        self._evolve(number)
+        if self._kept is before:
+            self._try_outages(number * OUTAGES)
+
+    def _try_outages(self, first: int) -> None:
+        """Replace all faults and noise by one or two long faults."""
+        clues = self._clues()
+        if not clues.calls or not fault_mix(self._scenario, self._now.mutant):
+            return
+        alone = one_call_each(clues)
+        self._spend()
+        asked = run(alone, self._scenario, trace=True, judge=False).asked
+        self._each()
+        hosts = {call.operation: asked.get(place, ()) for place, call in enumerate(alone.actions) if isinstance(call, Call)}
+        any(self._draw_anew(outage(clues, self._scenario, hosts, number)) for number in range(first, first + OUTAGES))
 
     def _evolve(self, number: int) -> None:
         """One evolutionary search, until the schedule is readable or the search stagnates."""
