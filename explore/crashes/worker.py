@@ -17,6 +17,7 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ...sim.watchdog import watchdog
 from ..catalog import find_scenario
+from ..finding import encode_run
 from ..sources import LoadedSources, Source
 from .crash import Crash, Outcome
 from .survey import Crossed, Survey, judged, schedule_with, thinned
@@ -63,9 +64,10 @@ class Begun(msgspec.Struct, frozen=True, tag="begun"):
 
 
 class Told(msgspec.Struct, frozen=True, tag="told"):
-    """All outcomes of the next crash."""
+    """All outcomes of the next crash.  From `rerun`, `schedule` is the file that replays a failure."""
 
     outcomes: tuple[Outcome, ...]
+    schedule: str = ""
 
 
 class Ended(msgspec.Struct, frozen=True, tag="ended"):
@@ -128,8 +130,9 @@ def rerun(connection: Connection, workload: Schedule, number: int, crashes: Sequ
     """Run a workload with these crashes as `killpoint replay` would, and send the outcome.  Call it in a new process."""
     message: Message
     try:
-        record = run(schedule_with(workload, crashes, calls), find_scenario(workload.scenario))
-        message = Told((judged(number, crashes, calls, record),))
+        scenario = find_scenario(workload.scenario)
+        record = run(schedule_with(workload, crashes, calls), scenario)
+        message = Told((judged(number, crashes, calls, record),), "" if record.failure is None else encode_run(record, scenario))
     except Exception as error:  # noqa: BLE001  # of the scenario; the caller reports it
         message = _broken(error)
     connection.send_bytes(msgspec.msgpack.encode(message))

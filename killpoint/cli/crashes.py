@@ -23,10 +23,10 @@ from ..explore.crashes.tally import Tally, Violation, keep, kept
 from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
+from ..properties.output import write_whole
 from ..properties.verdict import Status
 from ..report.crashes import Coverage, coverage_text, crash_table
 from ..report.wording import clean, counted
-from ..sim import codec
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.session import run as run_schedule
@@ -158,21 +158,21 @@ class _Survey:
         """
         if not outcome.error:
             return outcome
-        repeated = self._run_afresh(outcome.number, outcome.crashes, outcome.calls or len(self._workload.actions))
+        (repeated,) = self._run_afresh(outcome.number, outcome.crashes, outcome.calls or len(self._workload.actions)).outcomes
         if self.options.again and len(outcome.crashes) == 1 and repeated.verdict == Status.VALID.value:
             reason = f"no second crash was tried after a run failed ({outcome.error})"
             return msgspec.structs.replace(repeated, verdict=Status.UNKNOWN.value, reason=reason)
         return repeated
 
-    def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> Outcome:
+    def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> Told:
         """Run the workload with these crashes in a new process, where no earlier run has left state in imported modules."""
         try:
             with _spawned(rerun, self._workload, number, crashes, calls) as reader:
                 message = _receive(reader)
         except EOFError:
-            return Outcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died")
+            return Told((Outcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died"),))
         assert isinstance(message, Told)
-        return message.outcomes[0]
+        return message
 
     def _keep(self) -> None:
         try:
@@ -240,15 +240,13 @@ class _Survey:
 
     def _save_unshrunk(self, violation: Violation) -> None:
         """Save a failure that this process cannot repeat, if a new process can."""
-        outcome = self._run_afresh(0, violation.crashes, violation.calls)
-        if outcome.verdict != Status.INVALID.value:
+        repeated = self._run_afresh(0, violation.crashes, violation.calls)
+        if not repeated.schedule:
             again = "`killpoint determinism` says where runs differ"
             raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), and does not in a second run: {again}")
-        path = self.options.out / f"{self.name}-{outcome.digest[:8]}.json"
-        failure = codec.Failure(outcome.property, outcome.kind, outcome.reason, outcome.digest)
-        schedule = schedule_with(self._workload, violation.crashes, violation.calls)
+        path = self.options.out / f"{self.name}-{repeated.outcomes[0].digest[:8]}.json"
         try:
-            codec.write(path, schedule, failure=failure, code=str(self.asked["code"]))
+            write_whole(path, [repeated.schedule.encode()])
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         if (draft := self._drafts.get((violation.property, violation.kind))) is not None:

@@ -169,6 +169,19 @@ def test_a_gap_is_unknown(written: Written, capsys: pytest.CaptureFixture[str], 
     assert "Every property held" not in out
 
 
+def test_a_failure_that_occurs_once_in_a_process_is_saved(
+    written: Written, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(json, "used", False, raising=False)
+    once = 'import json\ndef main():\n    if not getattr(json, "used", False):\n        json.used = True\n        write()\n'
+    written("once", HEAD + IN_PLACE + once + WHOLE)
+    assert main(["crashes", "once.py", "--json"]) == 1
+    (failure,) = json.loads(capsys.readouterr().out)["failures"]
+    assert list(Path(".killpoint").iterdir()) == [Path(failure["file"])]
+    json.used = False
+    assert main(["replay", failure["file"]]) == 1
+
+
 def test_a_sampled_sweep_reports_its_share(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("large", f"{HEAD}def main():\n    Path('data').write_text('x' * 2048)\ndef check(): pass\n")
     assert main(["crashes", "large.py", "--states", "4", "--samples", "0"]) == 0
