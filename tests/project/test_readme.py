@@ -13,11 +13,6 @@ import pytest
 from project_files import ROOT, named, project_files
 
 from killpoint.cli.arguments import parse
-from killpoint.explore.catalog import find_scenario
-from killpoint.report.text import failure_lines
-from killpoint.sim.faults import CompromiseKey, Partition
-from killpoint.sim.schedule import Call, Inject, Schedule
-from killpoint.sim.session import run
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 PAGES = [path for path in project_files() if path.suffix == ".md"]
@@ -47,16 +42,15 @@ class Paste:
         assert re.fullmatch(r"test_\w*invariants\w*\.py", name), "the example's first line names its file"
         (folder / name).write_text(example(), encoding="utf-8")
 
-    def run(self, line: str, *, hash_seed: int, seed: int | None = None) -> subprocess.CompletedProcess[str]:
+    def run(self, line: str, *, hash_seed: int) -> subprocess.CompletedProcess[str]:
         """Run a line as a user would paste it."""
         command, *arguments = shlex.split(line)
         program = [str(self.python), "-m", "pytest"] if command == "pytest" else [str(self.python.with_name(command))]
         environment = {**os.environ, "PYTHONHASHSEED": str(hash_seed)}
         for name in ("PYTHONPATH", "PYTEST_ADDOPTS", "COVERAGE_PROCESS_START"):
             environment.pop(name, None)
-        seeded = [] if seed is None else [f"--killpoint-seed={seed}"]
         return subprocess.run(
-            [*program, *arguments, *seeded],
+            [*program, *arguments],
             cwd=self.folder,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -69,18 +63,26 @@ class Paste:
 def reason(output: str) -> list[str]:
     """Why a property failed: the lines from its name to the schedule."""
     told = output[output.index("Linearizable(Register) fails: ") :].splitlines()
-    return list(takewhile(lambda line: "noise 0; seed " not in line, told))
+    return list(takewhile(lambda line: "; noise 0:" not in line, told))
 
 
 def actions(output: str) -> list[str]:
     """The lines of the schedule."""
-    return re.findall(r"^    \d+\.\d+ s  .*$", output.partition("noise 0; seed ")[2].partition("Replay:")[0], re.MULTILINE)
+    return re.findall(r"^    \d+\.\d+ s  .*$", output.partition("; noise 0:")[2].partition("Replay:")[0], re.MULTILINE)
+
+
+def missing(transcript: str, output: str) -> list[str]:
+    """Return the lines of a transcript that the output lacks.  The line on shrinking has a time, which varies."""
+    return [line for line in transcript.splitlines() if not line.startswith(("$", "Shrunk")) and line not in output]
 
 
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)
-    found = paste.run("pytest -k invariants", hash_seed=1, seed=20261)
+    (transcript,) = [block for block in blocks("console", README) if "Linearizable(Register) fails: " in block]
+    found = paste.run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)
     assert found.returncode == 1, found.stdout + found.stderr
+    assert missing(transcript, found.stdout) == []
+    assert len(set(re.findall(r"TestRegisterInvariants-(\w+)\.json", README))) == 1
     shrunk = re.search(r"Shrunk from \d+ actions to (\d+) \(\d+ runs, .*\), confirmed in a fresh process; noise 0", found.stdout)
     assert shrunk, found.stdout
     assert int(shrunk[1]) == len(actions(found.stdout)) <= 4
@@ -103,27 +105,10 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
     assert not re.search(r"""(?:src|href)=["']?https?:""", page)
 
 
-def test_what_the_readme_shows_is_what_its_schedule_does(tmp_path: Path) -> None:
-    name = example().partition("\n")[0].removeprefix("# ")
-    (tmp_path / name).write_text(example(), encoding="utf-8")
-    scenario = find_scenario(f"{tmp_path / name}:ReplicatedRegister")
-    (transcript,) = [block for block in blocks("console", README) if "Linearizable(Register) fails: " in block]
-    seed = int(transcript.partition("noise 0; seed ")[2].partition(":")[0])
-    write, read = Call(0.0, "c1", "write", {"value": 1}), Call(0.3, "c1", "read", {"replica": "n3"})
-    record = run(Schedule(f"{name}:ReplicatedRegister", seed, (write, Inject(0.0, Partition(target="n1")), read)), scenario, trace=True)
-    told = failure_lines(record)
-    assert [line for line in reason(transcript) if not line.startswith("Shrunk")] == told[: told.index(f"Schedule (noise 0; seed {seed}):")]
-    assert actions(transcript) == [line for line in told if re.match(r"    \d", line)]
-    assert set(re.findall(r"TestRegisterInvariants-(\w+)\.json", README)) == {record.digest[:8]}
-
-
-def test_the_first_failure_that_the_readme_shows_is_found_so() -> None:
+def test_the_first_command_prints_what_the_readme_shows(installed: Path, tmp_path: Path) -> None:
     (transcript,) = [block for block in blocks("console", README) if block.startswith("RevocationHolds fails: ")]
-    seed = int(transcript.partition("noise 0; seed ")[2].partition(":")[0])
-    schedule = Schedule("civictrust", seed, (Inject(0.1, CompromiseKey(issuer="court")),), mutant="revocation-off-by-one")
-    told = failure_lines(run(schedule, find_scenario("civictrust")))
-    assert transcript.splitlines()[:3] == told[:3]
-    assert actions(transcript) == [line for line in told if re.match(r"    \d+\.", line)]
+    found = Paste(tmp_path, installed).run(blocks("console", README)[0].splitlines()[-1], hash_seed=1)
+    assert missing(transcript, found.stdout) == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=named)
