@@ -12,9 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-from ..sim.interpose import running
-from ..sim.interpose.tracing import callback_depth
-
 __all__ = ["TICK", "ticking"]
 
 TICK = 0.1
@@ -31,6 +28,9 @@ def ticking(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
     if not free or threading.current_thread() is not threading.main_thread():
         yield
         return
+
+    from ..sim.interpose import running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
+    from ..sim.interpose.tracing import callback_depth  # noqa: PLC0415
 
     depth = callback_depth()
 

@@ -7,8 +7,6 @@ bundled one.
 
 from __future__ import annotations
 
-import importlib
-import importlib.util
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -19,6 +17,7 @@ from ..sim.frames import authored
 from ..sim.scenario import Scenario
 from .crashes.script import is_script, scripted
 from .states import StateSpace
+from .user_modules import module_of
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -182,33 +181,3 @@ def _scenarios_of(module: object) -> list[str]:
     """The scenarios that a module defines, in order."""
     classes = [kind for kind in vars(module).values() if isinstance(kind, type) and issubclass(kind, Scenario)]
     return list(dict.fromkeys(kind.__qualname__ for kind in classes if kind.__module__ == getattr(module, "__name__", None)))
-
-
-def module_of(module: str) -> object:
-    """A module by dotted name, or by the path of its file; whatever it raises while it is imported is raised."""
-    if not module.endswith(".py"):
-        return importlib.import_module(module)
-    path = Path(module).resolve()
-    known = sys.modules.get(path.stem)
-    if known is not None and getattr(known, "__file__", None) == str(path):
-        return known
-    spec = importlib.util.spec_from_file_location(path.stem, path)
-    if spec is None or spec.loader is None or not path.exists():
-        raise ImportError(f"there is no file {module}")
-    loaded = importlib.util.module_from_spec(spec)
-    sys.modules[path.stem] = loaded
-    # Its neighbours may be imported too, as pytest allows.
-    if str(path.parent) not in sys.path:
-        sys.path.insert(0, str(path.parent))
-    try:
-        spec.loader.exec_module(loaded)
-    except ImportError as error:
-        del sys.modules[path.stem]
-        if "attempted relative import" not in str(error):
-            raise
-        dotted = ".".join(path.relative_to(Path.cwd()).with_suffix("").parts) if path.is_relative_to(Path.cwd()) else path.stem
-        raise ImportError(f"{module} is part of a package: name it as one, {dotted}, from the folder where that is") from None
-    except BaseException:
-        del sys.modules[path.stem]
-        raise
-    return loaded

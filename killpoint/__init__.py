@@ -5,6 +5,7 @@ The names below are the public interface; everything else is reachable through i
 environment, and a project that does not use it must not pay for trio, Hypothesis and networkx.
 """
 
+import os
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -91,6 +92,10 @@ _HOME = {name: module for module, names in _HOMES.items() for name in names}
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "strategies": "strategies", "plots": "plots"}
 
 _install_old_paths()
+
+# A checkout without symbolic links has a text file in place of each linked folder, so the folders are looked up one level higher.
+if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # importing pathlib would take longer than this module
+    __path__.append(os.path.dirname(__path__[0]))  # noqa: PTH120
 
 
 def __getattr__(name: str) -> object:

@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from .cli.errors import is_bad_input
+
 if TYPE_CHECKING:
     import pdb
 
@@ -59,8 +61,7 @@ class _HostPostMortem:
         path = getattr(error, "path", None)
         if not isinstance(path, Path | str) or not str(path).endswith(".json") or f"{__package__}.sim.session" not in sys.modules:
             return False
-        from .cli.errors import is_bad_input  # noqa: PLC0415  # heavy, like the next three
-        from .debugger import NoStopError, stop_at_failure  # noqa: PLC0415
+        from .debugger import NoStopError, stop_at_failure  # noqa: PLC0415  # heavy, like the next two
         from .run import load  # noqa: PLC0415
         from .sim.debugging import ignoring_breakpoints  # noqa: PLC0415
 

@@ -1,7 +1,7 @@
-"""The pytest plugin: options, the seed, and failure reports without tracebacks.
+"""The pytest plugin: options, the seed, and failure reports without tracebacks.  PYTEST_DONT_REWRITE
 
-pytest loads this module into every project of the environment, so it imports nothing heavy.  Tests get their options through
-`explore/options.py`.  Under xdist the controller chooses the seed and hands it to the workers.
+`pytest_entry.py` loads this module into every project of the environment, so it imports nothing heavy.  Tests get their options
+through `explore/options.py`.  Under xdist the controller chooses the seed and hands it to the workers.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import pytest
 
+from .cli.errors import is_bad_input
 from .explore.options import PROFILES, Options, as_seed, current, use
 from .orphans import Explored
 from .pytest_summary import PREFIX, write_summary
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
 
 pytest_plugins = ["killpoint.pytest_pdb"]
+
+__tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 
 _OPTIONS = pytest.StashKey[Options]()
 _SEED = pytest.StashKey[int]()
@@ -191,7 +194,6 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.
 
 
 def _finish_clusters(clusters: list[Any]) -> None:
-    __tracebackhide__ = True
     try:
         for cluster in clusters:
             cluster.__exit__(None, None, None)
@@ -203,7 +205,6 @@ def _finish_clusters(clusters: list[Any]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Finish the clusters that a test function has left open, so that their final checks are not skipped."""
-    __tracebackhide__ = True
     clusters = item.stash[_OPTIONS].clusters if _OPTIONS in item.stash else None
     if clusters is None:
         return (yield)
@@ -229,11 +230,12 @@ def pytest_runtest_makereport(
         return report
     notes = dict(options.notes)
     failed = call.excinfo.value if call.excinfo is not None else None
-    path, replay = getattr(failed, "path", None), getattr(failed, "replay", None)
+    ours = failed if type(failed).__module__.startswith(f"{__package__}.") else None
+    path, replay = getattr(ours, "path", None), getattr(ours, "replay", None)
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
     of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine")
-    if of_machine and isinstance(failed, Exception) and (replay or getattr(failed, "in_its_own_words", False) or _is_bad_input(failed)):
+    if of_machine and isinstance(failed, Exception) and (replay or getattr(ours, "in_its_own_words", False) or is_bad_input(failed)):
         report.longrepr = _message_only(call)
     if "statistics" in notes:
         item.hypothesis_statistics = notes.pop("statistics")  # type: ignore[attr-defined]  # Hypothesis's plugin prints it
@@ -255,12 +257,6 @@ def _message_only(call: pytest.CallInfo[None]) -> TerminalRepr:
     if shown.reprcrash is not None:
         shown.reprcrash.message = str(call.excinfo.value).partition("\n")[0]
     return shown
-
-
-def _is_bad_input(error: Exception) -> bool:
-    from .cli.errors import is_bad_input  # noqa: PLC0415  # heavy
-
-    return is_bad_input(error)
 
 
 def _test_name(item: pytest.Item) -> str:

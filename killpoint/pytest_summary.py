@@ -45,11 +45,14 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
 
 
 def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
-    return [
-        (report.nodeid, {name.removeprefix(PREFIX): str(value) for name, value in report.user_properties if name.startswith(PREFIX)})
-        for report in terminal.getreports(outcome)
-        if getattr(report, "when", "") == "call"
-    ]
+    """Return Killpoint's properties for each test with this outcome.  Other plugins may have added properties of any shape."""
+    found = []
+    for report in terminal.getreports(outcome):
+        if getattr(report, "when", "") == "call":
+            pairs = [each for each in getattr(report, "user_properties", ()) if isinstance(each, tuple | list) and len(each) == 2]
+            ours = [(name, value) for name, value in pairs if isinstance(name, str) and name.startswith(PREFIX)]
+            found.append((report.nodeid, {name.removeprefix(PREFIX): str(value) for name, value in ours}))
+    return found
 
 
 def _explored(passed: Sequence[tuple[str, dict[str, str]]]) -> list[str]:

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import json
 import platform
+import stat
 from collections.abc import Mapping
 from functools import cache
 from itertools import count
@@ -164,7 +165,10 @@ def header(path: Path) -> Schedule:
 
 def _bytes(path: Path) -> bytes:
     try:
-        size = path.stat().st_size
+        status = path.stat()
+        size = status.st_size
+        if not stat.S_ISREG(status.st_mode) and not stat.S_ISDIR(status.st_mode):  # a pipe or a device may never end
+            raise ScheduleError(f"{path} is a device or a pipe, not a file: save the schedule to a file first")
         if size > MAX_BYTES:
             raise ScheduleError(f"{path} has {size:,} bytes: too large for a schedule ({MAX_BYTES:,} at most); is it another file?")
         return path.read_bytes()
@@ -186,7 +190,7 @@ def decode(raw: bytes, source: str, scenario: type[Scenario] | None = None, *, s
         ScheduleError: see `read`.
     """
     try:
-        text = raw.decode()
+        text = raw.decode("utf-8-sig")
         document = json.loads(text, parse_constant=_constant)
         if "\\u" in text:  # escapes can spell halves of characters, which no text may hold
             json.dumps(document, ensure_ascii=False).encode()

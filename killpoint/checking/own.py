@@ -9,6 +9,7 @@ from __future__ import annotations
 import traceback
 from pathlib import Path
 
+from ..explore.user_modules import module_of
 from ..properties.specification import Specification
 from .catalog import UnknownModelError
 
@@ -28,8 +29,6 @@ def own_model(reference: str) -> Specification:
     Raises:
         UnknownModelError: there is nothing, or it is no specification, or it fails when it is imported or made; says where.
     """
-    from ..explore.catalog import module_of  # noqa: PLC0415  # knows the simulator, which is not needed otherwise
-
     place, _, name = reference.rpartition(":")
     if not place or not name:
         raise UnknownModelError(f"{reference!r} says no name: a specification of your own is file.py:Name or package.module:Name")

@@ -16,6 +16,7 @@ from importlib import import_module
 from pathlib import Path
 
 from .arguments import BAD_INPUT, INTERRUPTED, UNREAD, parse
+from .errors import is_bad_input
 from .streams import abandon_output, open_closed, output_fails
 
 __all__ = ["main"]
@@ -38,8 +39,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
             abandon_output()
             print(f"killpoint: standard output cannot be written: {error.strerror}", file=sys.stderr)  # noqa: T201
             return BAD_INPUT
-        from .errors import is_bad_input  # noqa: PLC0415  # knows every reader, so it is heavy
-
         if not is_bad_input(error):
             raise
         print(f"killpoint: {error}", file=sys.stderr)  # noqa: T201
@@ -58,6 +57,10 @@ def _run(arguments: Sequence[str] | None) -> int:
     here = str(Path.cwd())
     if here not in sys.path and "" not in sys.path:
         sys.path.append(here)  # last, as what lies there may be called like a module of Python
+    if options.command not in ("check", "convert"):
+        from ..sim.platform import require_posix  # noqa: PLC0415
+
+        require_posix(f"`killpoint {options.command}`")
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # which have limits of their own
         return int(command.run(options))

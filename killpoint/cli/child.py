@@ -22,6 +22,7 @@ import msgspec
 
 from ..properties.verdict import Verdict
 from .arguments import UsageError
+from .errors import is_bad_input
 
 __all__ = ["in_child"]
 
@@ -39,9 +40,6 @@ def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     Raises:
         UsageError: what the work complained of; or the child ended without an answer.
     """
-    # Heavy, as is what finds the specification; so it is imported here, where no limit counts the time.
-    from .errors import is_bad_input  # noqa: PLC0415
-
     if not hasattr(os, "fork") or threading.active_count() > 1:
         return work()
     sys.stdout.flush()
@@ -50,7 +48,7 @@ def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     child = os.fork()
     if not child:
         os.close(ours)
-        _answer(work, theirs, is_bad_input)
+        _answer(work, theirs)
     os.close(theirs)
     try:
         told = _received(ours, time.monotonic() + seconds)
@@ -73,7 +71,7 @@ def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     return answer.verdict
 
 
-def _answer(work: Callable[[], Verdict], pipe: int, is_bad_input: Callable[[Exception], bool]) -> NoReturn:
+def _answer(work: Callable[[], Verdict], pipe: int) -> NoReturn:
     """In the child: work, say what came of it, and leave without anything that belongs to the parent being done twice."""
     code = 1
     answer: _Answer | None = None

@@ -1,41 +1,32 @@
-"""Which errors are the user's: those that say in one sentence what is wrong with what they gave."""
+"""Recognize the errors that describe bad input in one sentence, and so need no traceback."""
 
 from __future__ import annotations
 
-from ..checking import ReadError, UnknownModelError
-from ..explore.catalog import UnknownScenarioError
-from ..explore.crashes.tally import KeptError
-from ..explore.pools import PoolError
-from ..explore.results import ResultsError
-from ..explore.states import StateError
-from ..properties.specification import SpecificationError
-from ..properties.writers import ExportError
-from ..real.run import FolderError
-from ..sim.authors import AuthorError
-from ..sim.codec import ScheduleError
-from ..sim.scenario import ScenarioError
-from .arguments import UsageError
+import sys
 
 __all__ = ["is_bad_input"]
 
-_OURS = (
-    AuthorError,
-    ExportError,
-    FolderError,
-    KeptError,
-    PoolError,
-    ReadError,
-    ResultsError,
-    ScenarioError,
-    ScheduleError,
-    SpecificationError,
-    StateError,
-    UnknownModelError,
-    UnknownScenarioError,
-    UsageError,
-)
+_ERRORS = {
+    "checking": ("ReadError", "UnknownModelError"),
+    "cli.arguments": ("UsageError",),
+    "explore.catalog": ("UnknownScenarioError",),
+    "explore.crashes.tally": ("KeptError",),
+    "explore.pools": ("PoolError",),
+    "explore.results": ("ResultsError",),
+    "explore.states": ("StateError",),
+    "properties.readers": ("ReadError",),
+    "properties.specification": ("SpecificationError",),
+    "properties.writers": ("ExportError",),
+    "real.run": ("FolderError",),
+    "sim.authors": ("AuthorError",),
+    "sim.codec": ("ScheduleError",),
+    "sim.platform": ("UnsupportedPlatformError",),
+    "sim.scenario": ("ScenarioError",),
+}
+"""By module.  A module that is not loaded cannot have raised its error, and on Windows some cannot be loaded."""
 
 
 def is_bad_input(error: Exception) -> bool:
-    """True if the error is a sentence about the input, so that a traceback would only be noise."""
-    return isinstance(error, _OURS)
+    """Return True if the error is a sentence about the user's input or platform."""
+    modules = {name: sys.modules.get(f"killpoint.{name}") for name in _ERRORS}
+    return any(isinstance(error, getattr(modules[name], kind, ())) for name, kinds in _ERRORS.items() for kind in kinds)

@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import BinaryIO, TypeAlias, cast
 
 from .errors import ReadError
+from .pasted import Cleaned
 
 __all__ = ["Told", "open_stream", "unpacked"]
 
@@ -51,7 +52,7 @@ KINDS = (
 
 @contextmanager
 def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.BufferedReader]:
-    """The bytes of a file, unpacked, without a byte order mark.
+    """The bytes of a file, unpacked, without a byte order mark or the artefacts of pasting.
 
     Raises:
         ReadError: the file cannot be read, is no regular file, or is packed in a way that is not understood; also later, where
@@ -94,7 +95,7 @@ def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None)
         raise ReadError("this is UTF-16 text: save it as UTF-8", name, 1)
     if head.startswith(BYTE_ORDER_MARK):
         stream.read(len(BYTE_ORDER_MARK))
-    return stream
+    return io.BufferedReader(Cleaned(stream), BLOCK)
 
 
 def _packing(head: bytes) -> str:

@@ -7,3 +7,7 @@ the world is not driven everything is as it was.
 
 A host that uses nothing of this pays nothing: a few attributes are set when driving begins, and set back when it ends.
 """
+
+from ..platform import require_posix
+
+require_posix()

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ..kernel.socket import SimSocket
     from ..machine import Machine
 
-__all__ = ["FUNCTIONS", "SELECTORS"]
+__all__ = ["DEFAULT_SELECTOR", "FUNCTIONS", "SELECTORS"]
 
 _ALWAYS = select.POLLERR | select.POLLHUP | select.POLLNVAL
 _FILE = select.POLLIN | select.POLLOUT
@@ -116,7 +116,7 @@ class _EdgePoll(_Poll):
         super().__init__(machine)
         self.closed = False
 
-    def register(self, fd: Any, eventmask: int = select.EPOLLIN | select.EPOLLPRI | select.EPOLLOUT) -> None:
+    def register(self, fd: Any, eventmask: int = select.POLLIN | select.POLLPRI | select.POLLOUT) -> None:
         """Ask for a descriptor from now on.
 
         Raises:
@@ -189,15 +189,23 @@ def _select(
     return reads, writes, []
 
 
-FUNCTIONS: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": _EdgePoll}
-"""What replaces functions of `select`, by name."""
+def _refuse_kqueue(_machine: Machine) -> None:
+    raise RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select")
+
+
+_SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": _EdgePoll, "kqueue": _refuse_kqueue}
+FUNCTIONS = {name: function for name, function in _SIMULATED.items() if hasattr(select, name)}
+"""The replacements for the functions of `select` that this platform has, by name."""
+
+DEFAULT_SELECTOR = () if "epoll" in FUNCTIONS else ((selectors, "DefaultSelector", lambda _machine: selectors.PollSelector()),)
+"""On macOS the default selector uses kqueue, so hosts get the one that uses poll."""
 
 SELECTORS = tuple(
     (kind, name, function)
     for kind, name, function in (
         (selectors.SelectSelector, "_select", "select"),
         (selectors.PollSelector, "_selector_cls", "poll"),
-        (selectors.EpollSelector, "_selector_cls", "epoll"),
+        (getattr(selectors, "EpollSelector", object), "_selector_cls", "epoll"),
     )
     if name in vars(kind)
 )

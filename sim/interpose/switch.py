@@ -106,6 +106,7 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *logs.REFUSED,
     *mutexes.REPLACED,
     *host_signals.REPLACED,
+    *polling.DEFAULT_SELECTOR,
 )
 
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import struct
 from math import inf
@@ -10,10 +11,16 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from .tcp import Connection
 
-__all__ = ["Options"]
+__all__ = ["POLLRDHUP", "Options"]
 
 _KEEP_IDLE, _KEEP_EVERY, _KEEP_MOST = 7200, 75, 9
 """Linux's defaults: seconds until a silent peer is asked, seconds between questions, and how many may stay unanswered."""
+
+# Only Linux has these names.  Elsewhere they get values that no program can pass.
+POLLRDHUP: int = getattr(select, "POLLRDHUP", 0)
+_DOMAIN, _PROTOCOL = getattr(socket, "SO_DOMAIN", -1), getattr(socket, "SO_PROTOCOL", -2)
+_USER_TIMEOUT = getattr(socket, "TCP_USER_TIMEOUT", -1)
+_IDLE = getattr(socket, "TCP_KEEPIDLE", getattr(socket, "TCP_KEEPALIVE", -2))  # macOS has the second name
 
 _BUFFER = 65_536
 _LINGER = (socket.SOL_SOCKET, socket.SO_LINGER)
@@ -28,8 +35,8 @@ class Options:
         self._linger = 0
         self._values: dict[tuple[int, int], int] = {
             (level, socket.SO_TYPE): int(type),
-            (level, socket.SO_DOMAIN): int(family),
-            (level, socket.SO_PROTOCOL): proto or default,
+            (level, _DOMAIN): int(family),
+            (level, _PROTOCOL): proto or default,
             (level, socket.SO_SNDBUF): _BUFFER,
             (level, socket.SO_RCVBUF): _BUFFER,
         }
@@ -60,11 +67,11 @@ class Options:
         connection.idle = None
         if self.get(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
             connection.idle = (
-                self.get(tcp, socket.TCP_KEEPIDLE) or _KEEP_IDLE,
+                self.get(tcp, _IDLE) or _KEEP_IDLE,
                 self.get(tcp, socket.TCP_KEEPINTVL) or _KEEP_EVERY,
                 self.get(tcp, socket.TCP_KEEPCNT) or _KEEP_MOST,
             )
-        connection.user_timeout = self.get(tcp, socket.TCP_USER_TIMEOUT) / 1000 or inf
+        connection.user_timeout = self.get(tcp, _USER_TIMEOUT) / 1000 or inf
 
     @property
     def resets(self) -> bool:

@@ -26,14 +26,14 @@ from errno import (
     EPIPE,
 )
 from functools import partial
-from select import POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDHUP, POLLRDNORM, POLLWRBAND, POLLWRNORM
+from select import POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
 from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias
 
 from trio.lowlevel import cancel_shielded_checkpoint, checkpoint
 
 from ..interpose import threads
 from .address import ANYWHERE, Endpoint, parse, shown
-from .options import Options
+from .options import POLLRDHUP, Options
 from .ports import conflict, covers
 from .stack import DATAGRAM_BUFFER
 from .tcp import Connection, Listener, would_block

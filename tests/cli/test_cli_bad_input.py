@@ -101,6 +101,11 @@ def test_what_is_no_schedule_at_all_is_refused(killpoint: Killpoint, content: by
     assert "bad.json" in complaint(killpoint, "replay", "bad.json")
 
 
+def test_a_device_that_never_ends_is_refused_unread(killpoint: Killpoint) -> None:
+    ended = killpoint("replay", "/dev/zero")
+    assert (ended.code, "is a device or a pipe" in ended.err) == (3, True)
+
+
 def test_two_hundred_megabytes_of_something_else_are_refused_unread(killpoint: Killpoint) -> None:
     with Path("bad.json").open("wb") as file:
         file.truncate(200_000_000)

@@ -364,3 +364,22 @@ def test_a_machine_where_a_test_is_meant_is_an_error_that_says_what_to_write(pro
     result = project.runpytest_inprocess()
     result.stdout.fnmatch_lines(["TestRegister is a machine, and no test yet: write TestRegister = machine(ReplicatedRegister).TestCase"])
     result.assert_outcomes(errors=1)
+
+
+@pytest.mark.parametrize(
+    ("damage", "reason"),
+    [("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 8"), ("sys.modules['killpoint.orphans'] = None", "cannot be loaded")],
+)
+def test_a_plugin_that_cannot_load_stops_only_sessions_that_use_killpoint(project: pytest.Pytester, damage: str, reason: str) -> None:
+    project.makepyfile(test_other="def test_other(record_property):\n    record_property(1, 2)\n")
+    start = [sys.executable, "-c", f"import sys; {damage}; import pytest; sys.exit(pytest.main())"]
+    project.run(*start, "test_other.py").assert_outcomes(passed=1)
+    stopped = project.run(*start, "test_example.py")
+    assert stopped.ret == pytest.ExitCode.USAGE_ERROR
+    assert reason in stopped.stderr.str()
+
+
+def test_odd_properties_and_exceptions_of_other_tests_are_left_alone(project: pytest.Pytester) -> None:
+    odd = "class Odd(Exception):\n    @property\n    def path(self):\n        raise KeyError\n"
+    project.makepyfile(test_other=f"{odd}def test_other(record_property):\n    record_property(1, 2)\n    raise Odd\n")
+    project.runpytest_inprocess("test_other.py").assert_outcomes(failed=1)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
+import sys
 import tarfile
 import zipfile
 from email import message_from_string
@@ -66,3 +68,18 @@ def test_the_installed_package_is_the_wheel_and_its_commands_work(installed: Pat
     assert Path(file).is_relative_to(installed.parent.parent.resolve())
     assert "civictrust" in told(installed.with_name("killpoint"), "scenarios")
     assert told(installed, "-c", "from importlib.util import find_spec; print(find_spec('sim'))").strip() == "None"
+
+
+def test_a_checkout_without_symbolic_links_imports_and_builds_the_same_wheel(distribution: Path, tmp_path: Path) -> None:
+    for name in (*LINKED, "killpoint"):
+        shutil.copytree(ROOT / name, tmp_path / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE"):
+        shutil.copy(ROOT / name, tmp_path)
+    for name in LINKED:
+        (tmp_path / "killpoint" / name).unlink()
+        (tmp_path / "killpoint" / name).write_text(f"../{name}")
+    imported = [sys.executable, "-c", "import killpoint.sim.noise as noise; print(noise.__file__)"]
+    assert Path(subprocess.check_output(imported, cwd=tmp_path, text=True).strip()) == tmp_path / "sim" / "noise.py"
+    subprocess.run([sys.executable, "-m", "build", "--no-isolation", "--wheel"], cwd=tmp_path, capture_output=True, check=True)
+    with wheel(tmp_path / "dist") as built, wheel(distribution) as usual:
+        assert sorted(built.namelist()) == sorted(usual.namelist())

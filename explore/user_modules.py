@@ -1,0 +1,40 @@
+"""Import a user's module.  This needs no simulator, so checking a recorded history works where the simulator does not."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import sys
+from pathlib import Path
+
+__all__ = ["module_of"]
+
+
+def module_of(module: str) -> object:
+    """Import a module by its dotted name or by the path of its file.  An exception of the module propagates."""
+    if not module.endswith(".py"):
+        return importlib.import_module(module)
+    path = Path(module).resolve()
+    known = sys.modules.get(path.stem)
+    if known is not None and getattr(known, "__file__", None) == str(path):
+        return known
+    spec = importlib.util.spec_from_file_location(path.stem, path)
+    if spec is None or spec.loader is None or not path.exists():
+        raise ImportError(f"there is no file {module}")
+    loaded = importlib.util.module_from_spec(spec)
+    sys.modules[path.stem] = loaded
+    # As under pytest, the file may import its neighbours.
+    if str(path.parent) not in sys.path:
+        sys.path.insert(0, str(path.parent))
+    try:
+        spec.loader.exec_module(loaded)
+    except ImportError as error:
+        del sys.modules[path.stem]
+        if "attempted relative import" not in str(error):
+            raise
+        dotted = ".".join(path.relative_to(Path.cwd()).with_suffix("").parts) if path.is_relative_to(Path.cwd()) else path.stem
+        raise ImportError(f"{module} is part of a package: name it as one, {dotted}, from the folder where that is") from None
+    except BaseException:
+        del sys.modules[path.stem]
+        raise
+    return loaded

@@ -1,0 +1,101 @@
+"""The commands work without the names that macOS lacks.  Without those that Windows lacks, each works or says why not."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+# A sitecustomize module, so that child processes lose the names too.
+MACOS = """
+import os, select, selectors, signal, socket, sys, time
+import trio  # which has its own back end there
+
+def hide(module, *names):
+    for name in dir(module):
+        if name.startswith(names):
+            delattr(module, name)
+
+hide(select, "epoll", "EPOLL", "POLLRDHUP", "POLLMSG")
+hide(selectors, "EpollSelector")
+hide(socket, "SO_DOMAIN", "SO_PROTOCOL", "SO_PEERCRED", "TCP_USER_TIMEOUT", "TCP_KEEPIDLE", "TCP_CORK", "TCP_QUICKACK", "MSG_MORE")
+hide(os, "fdatasync", "posix_fallocate", "posix_fadvise", "getrandom", "pipe2", "memfd_", "eventfd", "sched_getaffinity", "splice")
+hide(os, "O_TMPFILE", "O_PATH", "O_NOATIME", "O_RSYNC", "copy_file_range", "getxattr", "setxattr", "listxattr", "removexattr")
+del os.O_DIRECT
+hide(signal, "sigwaitinfo", "sigtimedwait", "SIGRT", "SIGPWR")
+hide(time, "CLOCK_BOOTTIME", "CLOCK_TAI")
+selectors.DefaultSelector = selectors.SelectSelector
+"""
+WINDOWS = f"""{MACOS}
+sys.modules["fcntl"] = sys.modules["resource"] = None
+hide(select, "poll", "POLL")
+hide(os, "fork", "O_ACCMODE")
+hide(signal, "SIGKILL", "SIGSTOP", "SIGALRM", "setitimer")
+"""
+HISTORY = "{:process 0, :type :invoke, :f :read, :value nil}\n{:process 0, :type :ok, :f :read, :value 1}\n"
+SOCKETS = """
+import selectors, socket, trio
+from killpoint import Scenario, faults, operation
+
+async def serve(host):
+    async def echo(stream):
+        stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        with selectors.DefaultSelector() as selector:
+            selector.register(stream.socket.fileno(), selectors.EVENT_WRITE)
+            assert selector.select(0)
+        await stream.send_all(b"x")
+    await trio.serve_tcp(echo, 7000)
+
+class Echo(Scenario):
+    hosts = {"n1": serve}
+
+    @operation()
+    async def ask(self, client):
+        await trio.sleep(0.01)
+        return await (await trio.open_tcp_stream("n1", 7000)).receive_some()
+"""
+
+
+@pytest.fixture
+def run_on(tmp_path):
+    (tmp_path / "history.edn").write_text(HISTORY)
+    (tmp_path / "echo.py").write_text(SOCKETS)
+
+    def run(system, line):
+        (tmp_path / "sitecustomize.py").write_text(system)
+        environment = os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")]))}
+        command, *arguments = line.split()
+        program = [sys.executable, "-c", LAUNCH.format(command=command)]
+        return subprocess.run([*program, *arguments], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+
+    return run
+
+
+LAUNCH = """
+import sys
+from importlib.metadata import entry_points
+sys.exit(entry_points(group="console_scripts")[{command!r}].load()())
+"""
+
+
+@pytest.mark.parametrize("line", ["explore civictrust --examples 2", "explore shardex --examples 2", "explore echo.py:Echo --examples 2"])
+def test_the_simulator_runs_without_the_names_that_only_linux_has(run_on, line):
+    done = run_on(MACOS, f"killpoint {line} --seed 1")
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("line", ["killpoint explore civictrust", "killpoint replay x.json"])
+def test_on_windows_a_command_that_cannot_work_says_so_in_one_sentence(run_on, line):
+    done = run_on(WINDOWS, line)
+    assert done.returncode == 3
+    assert done.stderr.endswith("needs Linux or macOS; on Windows, run it under WSL\n")
+    assert done.stderr.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [("check history.edn --model register --html o.html", 1), ("convert history.edn o.jsonl --to jsonl", 0), ("check no --model kv", 3)],
+)
+def test_on_windows_recorded_histories_are_checked(run_on, line, code):
+    done = run_on(WINDOWS, f"killpoint {line}")
+    assert (done.returncode, "Traceback" in done.stderr, "WSL" in done.stderr) == (code, False, False), done.stderr
