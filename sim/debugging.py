@@ -24,7 +24,7 @@ __all__ = ["EVENTS", "DebuggerQuit", "audit", "call_as_debugger", "guard_streams
 
 _Result = TypeVar("_Result")
 
-EVENTS = frozenset({"builtins.breakpoint", "import", "pdb.Pdb", "sys._getframe", "sys.settrace"})
+EVENTS = frozenset({"builtins.breakpoint", "builtins.input", "import", "pdb.Pdb", "sys._getframe", "sys.settrace"})
 """The audit events that can announce a debugger.  Every `set_trace` function starts by asking `sys._getframe` for its caller."""
 
 _PACKAGES = ("bdb", "pdb", "ipdb", "pudb", "pdbp", "pdbpp", "debugpy", "remote_pdb", "web_pdb")
@@ -47,7 +47,13 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
     if found is None or caller is None:
         return
     world, probe = found
-    if event == "sys.settrace":
+    if sys.version_info >= (3, 14) and _is_debugger_frame(caller) and caller.f_code.co_name in ("__init__", "set_trace"):
+        _announce_quit(caller.f_locals.get("self"))
+    if event == "builtins.input":
+        # From Python 3.14 on, pdb's `quit` asks whether to end the process, and then raises SystemExit in the host.
+        if caller.f_code.co_name == "do_quit" and _is_debugger_frame(caller):
+            world.drive.abort(DebuggerQuit("the debugger was quit inside a run"))
+    elif event == "sys.settrace":
         if _is_quitting(caller):
             world.drive.abort(DebuggerQuit("the debugger was quit inside a run"))
     elif event in ("builtins.breakpoint", "import"):
@@ -99,14 +105,29 @@ def _is_debugger_frame(frame: FrameType | None) -> bool:
     return type(name) is str and _is_debugger_module(name)
 
 
+def _announce_quit(debugger: Any) -> None:
+    """Make a pdb instance abort the run when it quits.  On Python 3.14 it uses `sys.monitoring`, so no audit event shows that."""
+    if not hasattr(debugger, "set_quit") or "set_quit" in vars(debugger):
+        return
+
+    def set_quit() -> None:
+        found = running.current()
+        if found is not None and not _in_nested_prompt(sys._getframe()):
+            found[0].drive.abort(DebuggerQuit("the debugger was quit inside a run"))
+        type(debugger).set_quit(debugger)
+
+    debugger.set_quit = set_quit
+
+
 def _is_quitting(caller: FrameType) -> bool:
     """Return True if `caller` is bdb's `set_quit`, unless it only leaves the nested prompt of pdb's `debug` command."""
-    if caller.f_code.co_name != "set_quit" or not _is_debugger_frame(caller):
-        return False
-    frame: FrameType | None = caller
+    return caller.f_code.co_name == "set_quit" and _is_debugger_frame(caller) and not _in_nested_prompt(caller)
+
+
+def _in_nested_prompt(frame: FrameType | None) -> bool:
     while frame is not None and frame.f_code.co_name != "do_debug":
         frame = frame.f_back
-    return frame is None
+    return frame is not None
 
 
 # -- the standard streams -----------------------------------------------------------------------------

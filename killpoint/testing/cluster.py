@@ -7,6 +7,7 @@ instant.  So after a wait that ends between two events, the clock moves on to th
 from __future__ import annotations
 
 import shlex
+import weakref
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from math import isfinite
@@ -165,6 +166,7 @@ class Cluster:
         self._unreported = False
         """True if a step has raised a violation, which the script may have caught and ignored."""
         self._options = current()
+        weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
         for _field, _index, problem in strangers(session.schedule, scenario.fitted(session.schedule.settings)):
             session.close()
             raise ScenarioError(problem)

@@ -1,7 +1,7 @@
 """Undo what copying from a terminal or a web page does to a history: colour codes, no-break spaces and invisible characters.
 
 Terminal control sequences are removed everywhere.  Unusual spaces are replaced only outside double-quoted strings, because inside one they
-may be the only difference between two values.  Line numbers stay the same.  A block of plain ASCII costs two scans in C.
+may be the only difference between two values.  Line numbers stay the same.  A block of plain ASCII costs a few scans in C.
 """
 
 from __future__ import annotations
@@ -62,6 +62,8 @@ def _safe_end(block: bytes) -> int:
 
 
 def _clean(block: bytes) -> bytes:
+    if b"\n" not in block:  # some programs end lines with a carriage return alone
+        block = block.replace(b"\r", b"\n")
     if b"\x1b" in block:
         block = _CONTROL.sub(b"", block)
     if block.isascii() or not _ODD.search(block):

@@ -15,6 +15,7 @@ HISTORIES = {
 PASTES = {
     "colours": lambda text: text.replace("invoke", "\x1b[01;31m\x1b[Kinvoke\x1b[m\x1b[K").replace("\n", "\x1b(B\x1b[0m\n"),
     "title and link": lambda text: "\x1b]0;title\x07" + text.replace("ok", "\x1b]8;;file\x1b\\ok\x1b]8;;\x1b\\"),
+    "carriage returns": lambda text: text.replace("\n", "\r"),
     "no-break spaces": lambda text: text.replace(" ", "\u00a0"),
     "invisible characters": lambda text: "\u200b" + text.replace("\n", "\u202f\n\ufeff", 1),
 }

@@ -122,7 +122,8 @@ def test_an_exception_in_feed_names_property_line_and_event():
 
 def test_an_exception_in_finish_says_that_it_was_at_the_end():
     told = refuses(Property(FailsAtTheEnd))
-    assert f"ZeroDivisionError: integer division or modulo by zero ({line(FailsAtTheEnd.finish)}), in the end, after" in told
+    assert "ZeroDivisionError: " in told
+    assert f" by zero ({line(FailsAtTheEnd.finish)}), in the end, after" in told
 
 
 @pytest.mark.parametrize(

@@ -67,7 +67,7 @@ TEXTS = {
     "a number that would change": (b'{"x":9007199254740993}', "give it as text"),
     "a number beyond all doubles": (b'{"x":1e999}', "out of range"),
     "lists in lists": (b'{"x":' + b"[" * 60 + b"]" * 60 + b"}", "nested too deeply"),
-    "lists in lists without end": (b'{"x":' + b"[" * 100_000, "recursion"),
+    "lists in lists without end": (b'{"x":' + b"[" * 100_000, "recursion|Stack overflow"),
     "too many values": (b'{"x":[' + b"0," * m.MOST + b"0]}", f"more than {m.MOST} values"),
 }
 

@@ -336,7 +336,8 @@ def test_a_defect_of_one_method_ends_its_call_and_is_told() -> None:
     made.boot()
     made.advance(5.0)
     check(made)
-    assert lines == ["defect: /a failed: ZeroDivisionError: integer division or modulo by zero"]
+    (line,) = lines
+    assert line.startswith("defect: /a failed: ZeroDivisionError: ")
 
 
 def test_damaged_data_are_no_defect_of_the_daemon_but_a_status_of_their_own() -> None:
