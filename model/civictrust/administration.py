@@ -1,6 +1,9 @@
 """What operators ask of a node: keys, members, suspect documents, and what a checkpoint is made of.
 
 Every change is an entry of the replicated log, so it takes effect on all nodes at the same place, and repeating a request is harmless.
+
+Raft answers a repeated session with its first result, whatever the command is.  So a session's name holds everything that distinguishes
+one request from another: with less, a different request would be acknowledged and never carried out.
 """
 
 from __future__ import annotations
@@ -14,11 +17,17 @@ from ...properties.history import Value
 from ..raft import MembershipError, RaftNode, Request
 from .archive import Archive
 from .document import DocumentVerdict, Signed, issue_document, parse_signed
+from .health import MAX_SKEW, wall_clock
 from .keys import KeyRing, public_of
 from .ledger import Ledger
 
-__all__ = ["Administered", "Administration"]
+__all__ = ["FUTURE", "Administered", "Administration"]
 
+FUTURE = "the time of the theft is in the future"
+"""The beginning of the reason for which such a revocation is rejected."""
+
+SESSION_NUMBER = 1
+"""Separates these sessions from those in old logs, which have the number 0 and a name that a client chose."""
 
 PATIENCE = 2.0
 """Seconds that a change of the members waits for nodes that lack documents."""
@@ -78,6 +87,10 @@ class Administration:
                 return lambda: self._read(lambda ledger: ledger.keys())
             case ("documents", str(key)):
                 return lambda: self._read(lambda ledger: ledger.documents(key))
+            case ("entries", str(key)):
+                return lambda: self._read(lambda ledger: _dated_documents(ledger, key))
+            case ("key-use",):
+                return lambda: self._read(lambda ledger: tuple(map(tuple, ledger.key_use())))
             case ("add-member", str(name)):
                 return lambda: self.change_members(add=name)
             case ("remove-member", str(name)):
@@ -94,17 +107,34 @@ class Administration:
             await self._node.read_barrier()
             if self._node.ledger.key(key) is None:
                 return "rejected", f"unknown key {key}"
+        name = self.command_name("revoke", key)
         if since is None:
-            return await self._log(f"revoke {key}", ("revoke", key))
-        return await self._log(f"revoke {key} since {since}", ("revoke", key, since))
+            return await self._log(f"revoke {key!r}", (name, key))
+        return await self.reject_future(since) or await self._log(f"revoke {key!r} since {since}", (name, key, since))
+
+    def command_name(self, name: str, key: str) -> str:
+        """Return the version of the command `revoke` or `replace` that leaves older keys as they are."""
+        return f"{name}/2" if self._node.ledger.needs_version_2(key) else name
+
+    async def reject_future(self, since: float) -> Value:
+        """Return a rejection if `since` is ahead of the leader's clock, or None.  Such a revocation would make no document suspect."""
+        if since <= max(wall_clock(), self._node.ledger.time) + MAX_SKEW:
+            return None
+        await self._node.read_barrier()  # Only the leader's clock counts.
+        return "rejected", f"{FUTURE}, {since - wall_clock():.0f} s ahead of the leader's clock; check both clocks and give an earlier time"
+
+    def session_name(self, action: str, key: str, public: bytes) -> str:
+        """Return the session of a request that introduces a key.  The public key identifies the request, since each has a new secret."""
+        return f"{action} {key!r} {public.hex()}"
 
     async def replace_key(self, key: str, since: float, new: str, secret: bytes) -> Value:
         """Revoke a stolen key, and let its issuer sign with a new one from the same place in the log on."""
         try:
-            command = ("replace", key, since, new, public_of(secret), self._node.keys.seal(new, secret), self._node.time())
+            public, sealed = public_of(secret), self._node.keys.seal(new, secret)
         except ValueError as error:
             return "rejected", str(error)
-        return await self._log(f"replace {key} by {new} since {since}", command)
+        command = (self.command_name("replace", key), key, since, new, public, sealed, self._node.time())
+        return await self.reject_future(since) or await self._log(self.session_name(f"replace {key!r} since {since}", new, public), command)
 
     async def register(self, issuer: str, key: str, secret: bytes) -> Value:
         """Introduce a key for an issuer that has none."""
@@ -112,7 +142,7 @@ class Administration:
             command = ("register", key, issuer, public_of(secret), self._node.keys.seal(key, secret), self._node.time())
         except ValueError as error:
             return "rejected", str(error)
-        return await self._log(f"register {key}", command)
+        return await self._log(self.session_name(f"register {issuer!r}", key, public_of(secret)), command)
 
     async def rotate(self, issuer: str, key: str, secret: bytes, overlap: float) -> Value:
         """Let an issuer sign with a new key from here on; the previous one verifies for `overlap` seconds more."""
@@ -120,10 +150,13 @@ class Administration:
             command = ("rotate", issuer, key, public_of(secret), self._node.keys.seal(key, secret), overlap, self._node.time())
         except ValueError as error:
             return "rejected", str(error)
-        return await self._log(f"rotate {key}", command)
+        return await self._log(self.session_name(f"rotate {issuer!r}", key, public_of(secret)), command)
 
     async def reissue(self, digest: str) -> Value:
-        """Issue the successor of a suspect document, signed with the issuer's present key.  There is never a second one."""
+        """Issue the successor of a suspect document, signed with the issuer's present key.  There is never a second one.
+
+        If the successor has become suspect itself, issue its successor.
+        """
         await self._node.read_barrier()
         ledger = self._node.ledger
         entry = ledger.entry(digest)
@@ -131,7 +164,7 @@ class Administration:
             return "rejected", f"there is no document {digest[:16]}"
         before = ledger.successor(digest)
         if before is not None:
-            return "issued", before.index
+            return await self.reissue(before.digest) if ledger.verdict(before) is DocumentVerdict.SUSPECT else ("issued", before.index)
         if ledger.verdict(entry) is not DocumentVerdict.SUSPECT:
             return "rejected", f"document {digest[:16]} is not suspect, so it stays as it is"
         content = await self._node.archive.content(digest)
@@ -141,7 +174,12 @@ class Administration:
         key = ledger.active_key(document.issuer)
         if key is None:
             return "rejected", f"{document.issuer} has no key that counts; register one first"
-        return await self._node.issue_signed(issue_document(document.successor(key), self._node.keys.secrets[key]))
+        successor = document.successor(key)
+        outcome = await self._node.issue_signed(issue_document(successor, self._node.keys.secrets[key]))
+        taken = self._node.ledger.find(successor.request)
+        if taken is not None and taken.replaces != digest:  # Earlier releases let clients use this name.
+            return "rejected", f"the name of its successor belongs to the document at index {taken.index}; issue its subject anew"
+        return outcome
 
     async def change_members(self, add: str | None = None, remove: str | None = None) -> Value:
         """Add or remove one node.
@@ -172,8 +210,14 @@ class Administration:
         return "snapshot", (await self._node.raft.take_snapshot()).encode()
 
     async def _log(self, request: str, command: tuple[Value, ...]) -> Value:
-        return (await self._node.raft.propose(Request(request, 0, command))).result
+        return (await self._node.raft.propose(Request(request, SESSION_NUMBER, command))).result
 
     async def _read(self, question: Callable[[Ledger], Value]) -> Value:
         await self._node.read_barrier()
         return question(self._node.ledger)
+
+
+def _dated_documents(ledger: Ledger, key: str) -> Value:
+    """Return the rows of `Ledger.documents`, each followed by the ledger's time at its index."""
+    times = {entry.index: entry.time for entry in ledger.entries}
+    return tuple((*row, times[row[3]]) for row in ledger.documents(key))

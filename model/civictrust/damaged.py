@@ -12,6 +12,7 @@ import trio
 from ...properties.history import Value
 from ...sim.host import Host, Message
 from ..wal import files_of
+from ..wal.file import ADVICE
 from .archive import Archive
 from .health import Mode, wall_clock
 from .store import ContentStore
@@ -37,7 +38,8 @@ class DamagedNode:
 
     def __init__(self, host: Host, damage: str, store: ContentStore) -> None:
         self._host = host
-        self._damage = damage
+        # The log's own advice is wrong for a node: one that starts from a copy or an empty folder has forgotten its votes.
+        self._damage = damage.partition(ADVICE)[0].rstrip(";: ")
         self._archive = Archive(host, store)
 
     async def until_replaced(self) -> None:

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Hashable
+from decimal import Decimal, InvalidOperation
 from enum import StrEnum
 from functools import lru_cache, wraps
 from hashlib import sha256
@@ -38,6 +39,9 @@ SMALL = 1 << 12
 
 MAX_DEPTH = 64
 """Levels of objects and arrays in it."""
+
+SUCCESSOR = "reissue/"
+"""The request name of a suspect document's successor is this prefix and the suspect document's digest."""
 
 MAX_NUMBER = 2**53 - 1
 """Greater numbers cannot be told from their neighbours by every reader of JSON (RFC 8785, RFC 7493)."""
@@ -81,7 +85,19 @@ class Document(msgspec.Struct, frozen=True, omit_defaults=True):
     def successor(self, key: str) -> Document:
         """The document that takes this one's place when it is suspect, for another key.  Whoever makes it makes the same one."""
         digest = digest_of(self)
-        return msgspec.structs.replace(self, request=f"reissue/{digest}", replaces=digest).signed_by(key)
+        return msgspec.structs.replace(self, request=f"{SUCCESSOR}{digest}", replaces=digest).signed_by(key)
+
+    def repeats(self, other: Document) -> bool:
+        """Return True if both were asked for by the same request.  Time and key may differ between two attempts."""
+        return (self.request, self.issuer, self.subject, self.replaces) == (other.request, other.issuer, other.subject, other.replaces)
+
+    def check_name(self) -> str | None:
+        """Return the reason why a new document cannot have this request name, or None if it can."""
+        if not self.request or not self.request.isprintable():
+            return "a request name must not be empty or contain control characters; choose another name"
+        if self.request.startswith(SUCCESSOR) and self.request != f"{SUCCESSOR}{self.replaces}":
+            return f"request names that begin with {SUCCESSOR} are reserved for successors of suspect documents; choose another name"
+        return None
 
     def canonical(self) -> bytes:
         """RFC 8785 bytes."""
@@ -250,6 +266,12 @@ def _float(digits: str) -> float:
     number = float(digits)
     if abs(number) > MAX_NUMBER:
         _too_great(digits)
+    try:
+        exact = Decimal(digits) == Decimal(repr(number))  # The canonical form has the same digits as repr.
+    except InvalidOperation:  # The exponent is too large even for Decimal.
+        exact = False
+    if not exact:
+        raise ValueError(f"the document has the number {_short(digits)}, which would be signed as {number!r}; write it as a string")
     return number
 
 

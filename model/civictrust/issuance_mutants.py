@@ -13,7 +13,7 @@ from ..raft import Persist, RaftNode, RaftStorage, Request, SessionTable, Snapsh
 from ..transparency import Receipt, TransparencyLog
 from ..transparency.state import LogState
 from .administration import Administration
-from .document import Signed, issue_document, parse_signed
+from .document import Document, Signed, issue_document, parse_signed
 from .ledger import Ledger
 from .node import CivicTrustNode
 from .recovery import issue_command
@@ -24,9 +24,13 @@ __all__ = [
     "CopiesNotFetched",
     "ForgedStaysValid",
     "FullLogIgnored",
+    "FutureTheftAccepted",
     "IndexBeforeCommit",
     "KeyCheckedBeforeSigning",
+    "KeyNameIsSession",
     "LogCutBeforeSnapshot",
+    "NameReuseAcknowledged",
+    "OlderKeyResumes",
     "ReceiptOverLaterTree",
     "RevocationOnLeaderOnly",
     "RevocationsNotInSnapshot",
@@ -66,7 +70,7 @@ class _OwnOpinion(Administration):
     """Revokes in memory."""
 
     async def _log(self, request: str, command: tuple[Value, ...]) -> Value:
-        if command[0] not in ("revoke", "replace"):
+        if not str(command[0]).startswith(("revoke", "replace")):
             return await super()._log(request, command)
         await self._node.read_barrier()
         return self._node.ledger.apply(self._node.raft.applied, command)
@@ -403,3 +407,83 @@ class FullLogIgnored(CivicTrust):
             """Whether or not it was kept."""
             await super().keep(record)
             return True
+
+
+class NameReuseAcknowledged(CivicTrust):
+    """A request whose name is known is acknowledged without a look at its document.
+
+    A known name was taken to mean a retry.  A second client that picks the same name is told that its document is issued, and it is not.
+
+    Minimal trigger: 2 actions (claim a name; claim it for another document).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class node(CivicTrustNode):  # noqa: N801
+        """Compares no documents."""
+
+        async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:  # noqa: ARG002
+            """Return the ledger's answer unchecked."""
+            return outcome
+
+
+class OlderKeyResumes(CivicTrust):
+    """Revoking the active key makes its predecessor active again, if that is still in its overlap.
+
+    The issuer was meant to always have a key.  But both keys are in the same stolen backup, so the thief can go on signing.
+
+    Minimal trigger: 2 actions (rotate with an overlap; revoke the new key).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class node(CivicTrustNode):  # noqa: N801
+        """Logs version 1 revocations only."""
+
+        class administration_class(Administration):  # noqa: N801
+            """Ignores keys in their overlap."""
+
+            def command_name(self, name: str, key: str) -> str:  # noqa: ARG002
+                """Return the version 1 command."""
+                return name
+
+
+class FutureTheftAccepted(CivicTrust):
+    """A revocation may date the theft in the future.
+
+    An operator east of Greenwich types the local time as UTC.  The key is revoked, and everything that the thief signed stays valid.
+
+    Minimal trigger: 1 action (revoke with a time in the future).
+    """
+
+    minimal: ClassVar[int] = 1
+
+    class node(CivicTrustNode):  # noqa: N801
+        """Accepts any time."""
+
+        class administration_class(Administration):  # noqa: N801
+            """Never looks at the clock."""
+
+            async def reject_future(self, since: float) -> None:
+                """Reject nothing."""
+
+
+class KeyNameIsSession(CivicTrust):
+    """The Raft session of a rotation is named after the new key only.
+
+    A later rotation that picks the same name gets the first one's answer from the session table.  It is acknowledged and changes nothing.
+
+    Minimal trigger: 2 actions (rotate; rotate to a key of the same name).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class node(CivicTrustNode):  # noqa: N801
+        """Confuses rotations."""
+
+        class administration_class(Administration):  # noqa: N801
+            """Leaves the public key out of the session."""
+
+            def session_name(self, action: str, key: str, public: bytes) -> str:  # noqa: ARG002
+                """Return a name that different requests share."""
+                return f"{action} {key}"

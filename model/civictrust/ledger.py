@@ -16,6 +16,8 @@ issuer's name.
     a new key signs from here on; the previous ones end `overlap` seconds later, or here if that is 0
 ``("replace", key, since, next, public, sealed, at)``
     `revoke` and `register` in one: the issuer's next key begins where the stolen one ends
+``("revoke/2", ...)`` and ``("replace/2", ...)``
+    the same as `revoke` and `replace`, except that an older key in its overlap stays there; see below
 ``("clock", at)``
     nothing but the time
 ``("anchored", ((digest, leaf), ...))`` and ``("anchor-failed", digest, why)``
@@ -23,6 +25,10 @@ issuer's name.
 
 The cut of a revocation is its *index in the log*: an index is the one thing that a thief cannot back-date.  Replicas that hold the
 same log therefore accept the same documents, without clocks.
+
+**A command never changes its meaning**, because old logs are replayed.  `revoke` and `replace` make an older key in its overlap active
+again, and documents that it signed afterwards were acknowledged.  A leader therefore logs them only where no such key exists, and version 2
+otherwise (`needs_version_2`).  Nodes of an earlier release understand every other revocation, which keeps a rolling upgrade safe.
 
 **Times become indices.**  `at` is the wall clock of the leader that proposed the entry, in seconds.  The ledger's time is the greatest `at`
 so far, so it never goes back.  A time that an operator gives, the end of an overlap or the beginning of a theft, means the first index
@@ -36,7 +42,7 @@ from collections.abc import Mapping
 from hashlib import blake2b
 from math import inf
 from operator import attrgetter
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 import msgspec
 
@@ -45,7 +51,10 @@ from .document import DocumentVerdict, Signed
 from .keys import verify
 from .timeline import Key, Timeline
 
-__all__ = ["Entry", "Ledger"]
+__all__ = ["COMMANDS_VERSION", "Entry", "KeyUse", "Ledger"]
+
+COMMANDS_VERSION = 2
+"""The newest version of commands that this ledger understands."""
 
 MAGIC = b"KLS"
 VERSION = 1
@@ -71,6 +80,17 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
     """The ledger's time at this index."""
     replaces: str = ""
     """Digest of the suspect document whose successor this is."""
+
+
+class KeyUse(NamedTuple):
+    """The state of a key and its documents.  Times are the ledger's, in seconds since 1970."""
+
+    key: str
+    public: bytes
+    status: str
+    overlap_end: float | None
+    last_valid: float | None
+    """The time of the key's newest valid document, or None if it has none."""
 
 
 class _State(msgspec.Struct, array_like=True):
@@ -185,19 +205,22 @@ class Ledger:
         match command:
             case ("abort", str(request), str(digest)):
                 return self._abort(index, request)
-            case ("revoke", str(key)):
-                return self._revoke(index, key)
-            case ("revoke", str(key), int() | float() as since):
-                return self._revoke_since(index, key, since)
+            case ("revoke" | "revoke/2" as name, str(key)):
+                return self._revoke(index, key, resume=name == "revoke")
+            case ("revoke" | "revoke/2" as name, str(key), int() | float() as since):
+                return self._revoke_since(index, key, since, resume=name == "revoke")
             case ("register", str(key), str(issuer), bytes(public), bytes(sealed), int() | float() as at):
                 self._advance(at, index)
                 return self._register(Key(key, issuer, public, sealed, index))
             case ("rotate", str(issuer), str(key), bytes(public), bytes(sealed), int() | float() as overlap, int() | float() as at):
                 self._advance(at, index)
                 return self._rotate(Key(key, issuer, public, sealed, index), overlap)
-            case ("replace", str(key), int() | float() as since, str(new), bytes(public), bytes(sealed), int() | float() as at):
+            case (
+                "replace" | "replace/2" as name, str(key), int() | float() as since,
+                str(new), bytes(public), bytes(sealed), int() | float() as at,
+            ):  # fmt: skip
                 self._advance(at, index)
-                return self._replace(index, key, since, (new, public, sealed))
+                return self._replace(index, key, since, (new, public, sealed), resume=name == "replace")
             case ("clock", int() | float() as at):
                 self._advance(at, index)
                 return "clock", self.time
@@ -323,30 +346,48 @@ class Ledger:
         """
         return tuple((key.key, key.issuer, key.public, key.start, self._keys.stop(key), self._keys.status(key).value) for key in self._keys)
 
+    def key_use(self) -> tuple[KeyUse, ...]:
+        """Return the state of every key and its documents.  Cost: linear in the documents."""
+        last_valid = {entry.issuer: entry.time for entry in self.entries if self.verdict(entry) is DocumentVerdict.VALID}
+        return tuple(
+            KeyUse(key.key, key.public, self._keys.status(key).value, key.overlap_end, last_valid.get(key.key)) for key in self._keys
+        )
+
+    def needs_version_2(self, key: str) -> bool:
+        """Return True unless it is certain that a version 1 revocation of `key` makes no older key active again.
+
+        False stays right whatever is logged meanwhile, because a key that has stopped never counts again.
+        """
+        known = self._keys.get(key)
+        if known is None:
+            return True
+        return any(other.introduced < known.introduced and self._keys.stop(other) is None for other in self._keys.of(known.issuer))
+
     def sealed(self) -> dict[str, bytes]:
         """The sealed secrets of keys that still count and came with the log, for `KeyRing.take_all`."""
         return {key.key: key.sealed for key in self._keys if key.sealed and self._keys.stop(key) is None}
 
-    def _revoke(self, index: int, key: str) -> tuple[str, Value]:
-        revoked = self._revoked.setdefault(key, index)
+    def _revoke(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
         known = self._keys.get(key)
-        if known is not None:
+        resume = resume and known is not None and self.active_key(known.issuer) == key
+        revoked = self._revoked.setdefault(key, index)
+        if known is not None and resume:
             self._keys.resume(known.issuer)
             self._deadline = self._keys.next_deadline() or inf
         return "revoked", revoked
 
-    def _revoke_since(self, index: int, key: str, since: float) -> tuple[str, Value]:
+    def _revoke_since(self, index: int, key: str, since: float, *, resume: bool) -> tuple[str, Value]:
         """A later revocation may find that the theft was earlier; it never makes a suspect document valid again."""
         if self._keys.get(key) is None:
             return "rejected", f"unknown key {key}"
         cut = self.index_at(since)
         if cut is not None:
             self._suspect[key] = min(cut, self._suspect.get(key, cut))
-        return self._revoke(index, key)
+        return self._revoke(index, key, resume=resume)
 
-    def _replace(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes]) -> tuple[str, Value]:
+    def _replace(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes], *, resume: bool) -> tuple[str, Value]:
         """The stolen key is revoked even if the new one is not fit; then the outcome is that of a revocation."""
-        outcome = self._revoke_since(index, key, since)
+        outcome = self._revoke_since(index, key, since, resume=resume)
         known = self._keys.get(key)
         if outcome[0] != "revoked" or known is None:
             return outcome
@@ -419,6 +460,14 @@ class Ledger:
     def leaf(self, digest: str) -> int | None:
         """The index of a document's leaf in the transparency log; None before it is anchored."""
         return self._leaves.get(digest)
+
+    def anchored_ends(self) -> tuple[str, ...]:
+        """Return the digests of the first and the last anchored document; none if no document is anchored."""
+        return (next(iter(self._leaves)), next(reversed(self._leaves))) if self._leaves else ()
+
+    def count_anchoring_failures(self) -> int:
+        """Return how many documents will never be anchored."""
+        return len(self._failed)
 
     def anchoring_failure(self, digest: str) -> str | None:
         """Why a document will never be anchored; None if it is or may be."""

@@ -11,8 +11,8 @@ Issuing, on the leader, with a kill point between every two steps:
 7. the acknowledgement
 
 So an entry in the log always finds its document on a majority of disks, and what is acknowledged is both.  Requests may be repeated
-to any leader; the log entry carries the request's name, and Raft's session table lets it take effect once.  Afterwards the leader has the
-document anchored in the transparency log (`anchoring.py`).
+to any leader; the log entry carries the request's name, and the ledger lets it take effect once.  A request that reuses a name for another
+document is rejected.  Afterwards the leader has the document anchored in the transparency log (`anchoring.py`).
 
 Messages are tuples of plain values; `serve` and `administration.py` list them.  Besides the answers that a request names there are:
 
@@ -47,7 +47,7 @@ from .document import Document, Signed, digest_of, issue_document, parse_signed
 from .health import Health, RefusedError, wall_clock
 from .intents import IntentLog
 from .keys import KeyRing, verify
-from .ledger import Entry, Ledger
+from .ledger import COMMANDS_VERSION, Entry, Ledger
 from .recovery import issue_command, recover_partial_issuances, session_of
 from .store import ContentStore
 from .verification import make_bundle
@@ -167,6 +167,7 @@ class CivicTrustNode:
                     busy=busy,
                     killpoint=self.host.killpoint,
                     read=self._read_partial,
+                    observe=self.host.observe,
                 )
             seen = frozenset(self.store.unlogged) | frozenset(intent.digest for intent in self.intents.open)
             await self.intents.flush()
@@ -339,6 +340,9 @@ class CivicTrustNode:
             ("pending", len(self.intents.open)),
             ("absent", len(self.archive.absent)),
             ("anchoring", len(self.ledger.unanchored()) if self.anchoring is not None else 0),
+            ("anchoring_failed", self.ledger.count_anchoring_failures()),
+            ("anchored_ends", self.ledger.anchored_ends()),
+            ("commands_version", COMMANDS_VERSION),
         )
 
     async def inventory(self) -> Value:
@@ -391,6 +395,7 @@ class CivicTrustNode:
             busy=self._issuing.__contains__,
             killpoint=self.host.killpoint,
             read=self._read_partial,
+            observe=self.host.observe,
         )
         return "recovered", done.completed, done.rolled_back, done.aborted, done.left
 
@@ -401,7 +406,9 @@ class CivicTrustNode:
         self._must_lead()
         known = self.known(document.request)
         if known is not None:
-            return "issued", known.index
+            return await self.confirm(document, ("issued", known.index))
+        if why := document.check_name():
+            return "rejected", why
         outcome: tuple[str, Value] = "rejected", f"unknown issuer {document.issuer}"
         while (key := await self._active_key(document.issuer)) is not None:
             outcome = await self._issue_with(key, document.signed_by(key))
@@ -409,7 +416,30 @@ class CivicTrustNode:
                 break  # else the key was replaced meanwhile, and the next one signs
         if key is None and self.ledger.timeline(document.issuer):
             outcome = "rejected", f"the key of {document.issuer} is revoked"
-        return outcome if outcome[0] != "rejected" else await self._reject(document.request, outcome)
+        if outcome[0] == "rejected":
+            outcome = await self._reject(document.request, outcome)
+        return await self.confirm(document, outcome)
+
+    async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:
+        """Return `outcome`, or a rejection if it acknowledges a document other than the one that was asked for.
+
+        The ledger answers a known request name with the index of its first document, and it holds digests only.  So that document is
+        read from the store, unless the digests are equal.
+        """
+        if outcome[0] != "issued":
+            return outcome
+        entry = self.ledger.find(document.request)
+        if entry is None and document.replaces:
+            return "rejected", f"document {document.replaces[:16]} has another successor, at index {outcome[1]}"
+        if entry is None or entry.digest == digest_of(document.signed_by(entry.issuer)):
+            return outcome
+        content = await self.archive.content(entry.digest)
+        if content is None:
+            return "retry", f"no node that answers has the document of {document.request}"
+        first = parse_signed(content).document
+        if document.repeats(first):
+            return outcome
+        return "rejected", f"the name belongs to another document, which {first.issuer} issued at index {entry.index}; choose another name"
 
     async def _active_key(self, issuer: str) -> str | None:
         """The key that signs now; None only if all that had happened by now leaves none."""
@@ -446,8 +476,8 @@ class CivicTrustNode:
     async def accept_signed(self, signed: Signed) -> tuple[str, Value]:
         """Issue a document that its issuer has signed elsewhere."""
         self._must_lead()
-        why = self.ledger.objection(signed)
-        return await self.issue_signed(signed) if why is None else ("rejected", why)
+        why = self.ledger.objection(signed) or (None if self.known(signed.document.request) else signed.document.check_name())
+        return await self.confirm(signed.document, await self.issue_signed(signed)) if why is None else ("rejected", why)
 
     async def issue_signed(self, signed: Signed) -> tuple[str, Value]:
         """Steps 2 and 4 to 6, for a document that has its signature."""

@@ -13,6 +13,7 @@ import trio
 
 from ...properties.history import Value
 from ...sim.host import Host
+from .administration import FUTURE
 from .document import Document, DocumentVerdict, content_of, issue_document
 from .health import wall_clock
 from .keys import SECRET_SIZE
@@ -152,7 +153,12 @@ async def replace_key(host: Host, issuer: str, since: float) -> None:
     """
     memory: dict[str, Value] = {}
     secret = host.random.randbytes(SECRET_SIZE)
-    revoked = await ask_cluster(host, host.peers, ("replace-key", issuer, since, f"{issuer}-2", secret), memory)
+    margin = 0.0
+    while True:
+        revoked = await ask_cluster(host, host.peers, ("replace-key", issuer, since - margin, f"{issuer}-2", secret), memory)
+        if not isinstance(revoked, tuple) or not str(revoked[-1]).startswith(FUTURE):
+            break
+        margin = 2 * margin + 3600.0  # The leader's clock is behind.  The runbook says to take an earlier time when in doubt.
     if isinstance(revoked, tuple) and revoked[0] in ("revoked", "replaced"):
         host.observe(acknowledged=(issuer, revoked[1]))
     documents = await ask_cluster(host, host.peers, ("documents", issuer), memory)

@@ -70,11 +70,13 @@ async def recover_partial_issuances(
     busy: Callable[[str], bool] = lambda _: False,
     killpoint: KillPoint,
     read: Callable[[str], Awaitable[Signed | None]] | None = None,
+    observe: Callable[..., None] = lambda **_: None,
 ) -> Recovered:
     """Bring every partial issuance that this node can see to an end.  Idempotent.
 
     `policy` is `complete` or `rollback`; `busy` says which documents are being issued right now, which are left alone; `read` reads a
-    document, and may say None of a damaged one, by default `store.get`.
+    document, and may say None of a damaged one, by default `store.get`.  `observe` is called with `partial=(request, state)` when a
+    partial issuance is `found`, and again when it is `completed`, `rolled back` or `left` for later.
     Cost: a look at the documents that came into the store since the last time; per partial issuance one read and one proposal.
     """
     done = Recovered()
@@ -91,6 +93,8 @@ async def recover_partial_issuances(
         if log.ledger.has(digest):  # its entry came while it was read
             store.logged(digest)
             continue
+        observe(partial=(signed.document.request, "found"))
+        completed, left = done.completed, done.left
         if log.ledger.hopeless(signed.document.request, signed.document.signer, digest):
             await store.remove(digest)
             done.rolled_back += 1
@@ -98,6 +102,8 @@ async def recover_partial_issuances(
             await _complete(signed, store, log, done)
         else:
             await _roll_back(signed, store, log, done)
+        state = "completed" if done.completed > completed else "left" if done.left > left else "rolled back"
+        observe(partial=(signed.document.request, state))
         await killpoint("recovery-ended-partial")
     await _end_intents(store, log, intents, busy, done)
     return done
@@ -152,8 +158,9 @@ def issue_command(signed: Signed, at: float = 0.0) -> tuple[Value, ...]:
 
 
 def session_of(signed: Signed) -> str:
-    """The name under which a document's log entry takes effect once.
+    """Return the Raft session of a document's log entry.
 
-    It names the key as well: a request that was refused because its key had ended may be carried out with the next one.
+    Raft answers a repeated session with its first result, so the name is the digest and nothing that a client chose.  The ledger keeps
+    two different documents from being issued for one request.
     """
-    return f"{signed.document.request}/{signed.document.key}" if signed.document.key else signed.document.request
+    return f"issue {signed.digest}"

@@ -23,6 +23,9 @@ from ...sim.scenario import Client, Failed, Scenario, Unknown, operation, plante
 from ..transparency import KILLPOINTS as LOG_KILLPOINTS
 from ..transparency import Receipt, TransparencyLog, public_key, transparency_log, verify_receipt
 from ..transparency.invariants import AppendOnly, OneLeafPerDigest
+from .acknowledgements import Claim, KeyChange, KeyChangesHold, OneDocumentPerName, OnlyNewestKeySigns, TheftIsInThePast
+from .document import parse_signed
+from .health import wall_clock
 from .invariants import (
     CORRUPTING,
     Anchored,
@@ -35,7 +38,7 @@ from .invariants import (
     RevocationIsLogged,
     WorksAgain,
 )
-from .keys import KeyRing
+from .keys import SECRET_SIZE, KeyRing, public_of
 from .node import CivicTrustNode, program
 from .outsiders import ask_cluster, mallory, members, operator
 from .proofs import ForgedIsSuspect, Proof, ReceiptsVerify
@@ -47,11 +50,13 @@ __all__ = ["CivicTrust"]
 
 FOUNDERS = ("n1", "n2", "n3")
 ISSUERS = ("registry", "court")
+NOTARY = "notary"
+"""The issuer whose keys clients rotate and revoke.  It is separate, so that the other issuers can always sign."""
 LOG = "log"
 RECEIPTS = 3
 """How many of the first and of the last documents have their receipts verified in the end."""
 
-_keys = KeyRing(ISSUERS)
+_keys = KeyRing((*ISSUERS, NOTARY))
 _log_secret = sha256(b"civictrust/log").digest()
 _log_key = public_key(_log_secret)
 
@@ -85,12 +90,26 @@ def issued(operation: Operation) -> tuple[Value, ...] | None:
     return operation.argument[:1]
 
 
+async def _change_keys(client: Client, request: Value) -> None:
+    """Send a rotation or a revocation.  Raise `Failed` if it is rejected."""
+    match await ask_cluster(client, client.servers, request, client.memory):
+        case ("rejected", str(why)):
+            raise Failed(why)
+
+
+async def _read_notary_keys(client: Client) -> tuple[tuple[str, str, str], ...]:
+    """Return the notary's keys in the form of `KeyChange.keys`."""
+    rows = await ask_cluster(client, client.servers, ("keys",), client.memory)
+    assert isinstance(rows, tuple)
+    return tuple((key, public.hex()[:8], status) for key, issuer, public, _, _, status in rows if issuer == NOTARY)
+
+
 class CivicTrust(Scenario):
     """A replicated issuance cluster.
 
-    Clients issue documents, look them up, and list the whole log; requests are repeated until some leader answers.  Every document is
-    anchored in a transparency log, a host of its own.  The run ends with an audit of the log, an inventory of every node, and a look at how
-    the documents stand.
+    Clients issue documents, look them up, and list the whole log; requests are repeated until some leader answers.  They also compete for
+    request names, and rotate and revoke the keys of one issuer.  Every document is anchored in a transparency log, a host of its own.  The
+    run ends with an audit of the log, an inventory of every node, and a look at how the documents stand.
     """
 
     name = "civictrust"
@@ -141,6 +160,10 @@ class CivicTrust(Scenario):
         "CopiesNotFetched",
         "ReceiptOverLaterTree",
         "FullLogIgnored",
+        "NameReuseAcknowledged",
+        "OlderKeyResumes",
+        "FutureTheftAccepted",
+        "KeyNameIsSession",
     )
     survives_outages = True
     drills = "killpoint.model.civictrust.drills:DRILLS"
@@ -190,6 +213,10 @@ class CivicTrust(Scenario):
         LoggedIsStored(),
         ReceiptsVerify(),
         ForgedIsSuspect(),
+        OneDocumentPerName(),
+        KeyChangesHold(),
+        OnlyNewestKeySigns(),
+        TheftIsInThePast(),
     )
     liveness = (Converges("state_hash"), Terminal(), Progress(), NothingPartial(), Anchored(), CopiesEverywhere(), WorksAgain())
 
@@ -245,6 +272,34 @@ class CivicTrust(Scenario):
         reply = await ask_cluster(client, client.servers, ("audit",), client.memory)
         assert isinstance(reply, tuple)
         return tuple(int(request[1:]) for request in reply if request.startswith("d"))
+
+    @operation(name=range(1, 4), issuer=(ISSUERS[0], NOTARY), owner=("Ada", "Bob"), weight=0.25)
+    async def claim(self, client: Client, name: int, issuer: str, owner: str) -> Claim:
+        """Issue a document under a name that other calls use too, and read back the document of that name."""
+        request = f"lot-{name}"
+        reply = await ask_cluster(client, client.servers, ("issue", request, issuer, owner, trio.current_time()), client.memory)
+        assert isinstance(reply, tuple)
+        if await ask_cluster(client, client.servers, ("lookup", request), client.memory) is None:
+            return Claim(request, reply[0] == "issued", (issuer, owner), None)
+        match await ask_cluster(client, client.servers, ("document", request), client.memory):
+            case ("document", bytes(content)):
+                stored = parse_signed(content).document
+                return Claim(request, reply[0] == "issued", (issuer, owner), (stored.issuer, stored.subject))
+        raise Unknown(f"no node that answers has the document of {request}")
+
+    @operation(number=range(2, 8), overlap=(60.0, 0.5, 0.0), weight=0.15)
+    async def rotate(self, client: Client, number: int, overlap: float) -> KeyChange:
+        """Give the notary a new key, under a name that may be taken, and read its keys back."""
+        key, secret = f"{NOTARY}-{number}", client.random.randbytes(SECRET_SIZE)
+        await _change_keys(client, ("rotate", NOTARY, key, secret, overlap))
+        return KeyChange(key, public_of(secret).hex()[:8], await _read_notary_keys(client))
+
+    @operation(ahead=(-1.0, -60.0, 3600.0), weight=0.15)
+    async def revoke(self, client: Client, ahead: float) -> KeyChange:
+        """Revoke the notary's newest key as stolen `ahead` seconds from now, and read its keys back."""
+        key, public, _ = (await _read_notary_keys(client))[-1]
+        await _change_keys(client, ("revoke", key, wall_clock() + ahead))
+        return KeyChange(key, public, await _read_notary_keys(client), ahead)
 
     @operation(final=True, timeout=3.0)
     async def inventory(self, client: Client) -> tuple[Value, ...]:

@@ -7,9 +7,9 @@ A timeline is measured in log indices.  A key counts for entries from its `start
 - emergency: there is no overlap, and the old key's end is the new key's start.
 
 A revocation is kept apart from the end (`Ledger.revocations`), because it also says something about documents that are already issued.  It
-stops the key as an end does.  At every moment some key of an issuer is active, unless all that had not ended were revoked: an overlap
-never ends while the key that was to take over is revoked.  A key that is introduced when none is active starts where the last one
-stopped, so that a timeline has no gap.
+stops the key as an end does.  When the active key is revoked, its issuer has no active key until a new one is introduced: a key in its
+overlap never signs again.  A key that is introduced after all others have stopped starts where the last one stopped, so that a timeline
+has no gap.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class KeyStatus(StrEnum):
     ACTIVE = "active"
     """It signs new documents."""
     OVERLAP = "overlap"
-    """Another one signs, and this one still verifies."""
+    """It was replaced and signs nothing new, but its signatures are still accepted."""
     ENDED = "ended"
     REVOKED = "revoked"
 
@@ -85,7 +85,11 @@ class Timeline:
         return min(stops, default=None)
 
     def active(self, issuer: str) -> Key | None:
-        """The key that signs new documents: the latest that still counts."""
+        """Return the key that signs new documents: the latest that still counts, unless it is in its overlap."""
+        key = self._latest(issuer)
+        return key if key is not None and key.overlap_end is None else None
+
+    def _latest(self, issuer: str) -> Key | None:
         return next((key for key in reversed(self.of(issuer)) if self.stop(key) is None), None)
 
     def status(self, key: Key) -> KeyStatus:
@@ -140,8 +144,11 @@ class Timeline:
                 self._end(key, index)
 
     def resume(self, issuer: str) -> None:
-        """After a revocation: if a key in its overlap is the latest that still counts, it is active again and its end is cancelled."""
-        key = self.active(issuer)
+        """Make the latest key that still counts active again, and cancel the end of its overlap.
+
+        Only the version 1 revocation commands do this.  Logs that contain them may hold documents that the resumed key signed afterwards.
+        """
+        key = self._latest(issuer)
         if key is not None and key.overlap_end is not None:
             self._keys[key.key] = msgspec.structs.replace(key, overlap_end=None)
 

@@ -8,15 +8,15 @@ A verifier looks in a fixed order, stops at the first thing that is wrong, and n
 4. `issuer`: the document's signature is by a key of its issuer that counted at the document's place in the log
 
 **What an offline verifier must trust** (`Trust`): the transparency log's public key, the first public key of each issuer, and the public
-key of the cluster's *registrar*.  The last one is for what issuers' keys cannot say.  Later keys, revocations and a document's place
+key of the cluster's *registrar*.  The last one is for what issuers' keys cannot say.  Later issuers and keys, revocations and places
 decide whether a signature counts, so a thief who has an issuer's key must not be able to make them up.  Every bundle therefore has an
 extract of the ledger, a register, signed by the registrar, whose secret only the nodes have and which signs nothing else.  It is bound to
 the document by the digest.  A register could be anchored in the transparency log instead, but then no document could be verified before the
 log had answered a second time, and its leaves are not in the order of the ledger.
 
 **What a bundle cannot know** is what happened after it was made: a key that was revoked since is still good in it.  Bundles that are
-verified together help each other: for each issuer the latest register counts.  So whoever has one bundle from after a revocation finds
-all older ones that the revocation concerns.
+verified together help each other: a revocation in any register counts for all of them.  So one bundle from after a revocation exposes all
+older ones that the revocation concerns.  The register with the highest index is not enough, because a restore sets the index back.
 """
 
 from __future__ import annotations
@@ -138,18 +138,26 @@ def verify_bundle(data: bytes, trust: Trust) -> Verification:
 
 
 def verify_bundles(bundles: Iterable[bytes], trust: Trust) -> tuple[Verification, ...]:
-    """Verify many bundles, in their order; the latest register of each issuer counts for all of them.
+    """Verify many bundles, in their order; a revocation that one of them knows counts for all.
 
     Cost: three signatures for each, less where they share a checkpoint.
     """
     parsed = [_parse(data) for data in bundles]
-    latest: dict[str, _Register] = {}
+    strictest: dict[str, _Period] = {}
     for bundle in parsed:
         if isinstance(bundle, _Bundle) and _is_registered(bundle, trust):
-            known = latest.get(bundle.register.issuer)
-            if known is None or known.index < bundle.register.index:
-                latest[bundle.register.issuer] = bundle.register
-    return tuple(_verify(bundle, trust, latest) if isinstance(bundle, _Bundle) else bundle for bundle in parsed)
+            for period in bundle.register.keys:
+                strictest[period.public] = _narrow(period, strictest.get(period.public, period))
+    return tuple(_verify(bundle, trust, strictest) if isinstance(bundle, _Bundle) else bundle for bundle in parsed)
+
+
+def _narrow(period: _Period, other: _Period) -> _Period:
+    """Return `period` with the earlier revocation and the earlier theft of two records of one key."""
+
+    def earlier(*indices: int | None) -> int | None:
+        return min((index for index in indices if index is not None), default=None)
+
+    return msgspec.structs.replace(period, revoked=earlier(period.revoked, other.revoked), suspect=earlier(period.suspect, other.suspect))
 
 
 def _parse(data: bytes) -> _Bundle | Verification:
@@ -180,14 +188,14 @@ def _unreadable(why: str) -> Verification:
     return Verification(DocumentVerdict.INVALID_PROOF, f"this is no bundle that can be verified: {why}", "bundle")
 
 
-def _verify(bundle: _Bundle, trust: Trust, latest: Mapping[str, _Register]) -> Verification:
+def _verify(bundle: _Bundle, trust: Trust, strictest: Mapping[str, _Period]) -> Verification:
     """The four steps."""
     digest = digest_of(bundle.document)
     verdict, failed, reason = DocumentVerdict.INVALID_PROOF, _failed_proof(bundle.receipt, digest, trust.log), ""
     if failed:
         reason = PROOF_FAILURES[failed]
     else:
-        verdict, reason = _judge_issuer(bundle, digest, trust, latest)
+        verdict, reason = _judge_issuer(bundle, digest, trust, strictest)
         failed = "" if verdict in (DocumentVerdict.VALID, DocumentVerdict.SUSPECT) else "issuer"
     return Verification(verdict, reason, failed, bundle.document.request, digest)
 
@@ -207,23 +215,26 @@ def _failed_proof(receipt: str, digest: str, log: bytes) -> str:
         return "checkpoint"
 
 
-def _judge_issuer(bundle: _Bundle, digest: str, trust: Trust, latest: Mapping[str, _Register]) -> tuple[DocumentVerdict, str]:
+def _judge_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping[str, _Period]) -> tuple[DocumentVerdict, str]:
     """The last step: does the signature count at the document's place?"""
     document, register = bundle.document, bundle.register
     invalid = DocumentVerdict.INVALID_SIGNATURE
-    if document.issuer not in trust.issuers:
+    periods = register.keys
+    # An issuer that was registered later is in no configuration.  The registrar vouches for its first key, as for every later key.
+    registered_later = bool(periods) and periods[0].start > 0
+    if document.issuer not in trust.issuers and not registered_later:
         return invalid, f"nothing is known here of an issuer {document.issuer}"
     if not _is_registered(bundle, trust):
         return invalid, "what the bundle says about keys is not signed by the cluster's registrar"
     if (register.issuer, register.digest) != (document.issuer, digest):
         return invalid, "what the bundle says about keys belongs to another document"
-    periods = latest[document.issuer].keys
-    if not periods or periods[0].public != trust.issuers[document.issuer].hex():
+    first = trust.issuers.get(document.issuer)
+    if not periods or (first is not None and periods[0].public != first.hex()):
         return invalid, f"the keys in the bundle are not those of the {document.issuer} that is known here"
     key = next((period for period in periods if period.key == document.signer), None)
     if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _bytes(bundle.signature)):
         return invalid, f"the signature is not by the key {document.signer} of {document.issuer}"
-    return _stands(key, register.place)
+    return _stands(_narrow(key, strictest[key.public]), register.place)
 
 
 def _is_registered(bundle: _Bundle, trust: Trust) -> bool:

@@ -24,6 +24,14 @@ def at_leader(at: float, fault: type[Kill] | type[Partition], boundary: str, dur
     return Inject(at, fault(target="leader", duration=duration), Boundary("leader", boundary))
 
 
+def claim(at: float, owner: str) -> Call:
+    return Call(at, "c1", "claim", {"name": 1, "issuer": "registry", "owner": owner})
+
+
+def rotate(at: float) -> Call:
+    return Call(at, "c1", "rotate", {"number": 2, "overlap": 60.0})
+
+
 THEFT = Inject(0.5, CompromiseKey(issuer="court", duration=0.1))
 
 
@@ -113,6 +121,10 @@ TRIGGERS = {
     "full-log-ignored": Trigger(
         "AppendOnly", (Inject(0.5, DiskFull(target="log", duration=1.0)), issue(0.5, 1), Inject(2.0, Kill(target="log")))
     ),
+    "name-reuse-acknowledged": Trigger("OneDocumentPerName", (claim(0.5, "Ada"), claim(1.0, "Bob"))),
+    "older-key-resumes": Trigger("OnlyNewestKeySigns", (rotate(0.5), Call(1.0, "c1", "revoke", {"ahead": -1.0}))),
+    "future-theft-accepted": Trigger("TheftIsInThePast", (Call(0.5, "c1", "revoke", {"ahead": 3600.0}),)),
+    "key-name-is-session": Trigger("KeyChangesHold", (rotate(0.5), rotate(1.0))),
     "second-leaf-after-crash": Trigger(
         "OneLeafPerDigest", (issue(0.5, 1), Inject(0.5, Kill(target="log"), Boundary("log", "log-after-leaves")))
     ),
