@@ -55,8 +55,10 @@ def holder(lock: Path) -> int | None:
     return None
 
 
-def stop(lock: Path, timeout: float) -> int | None:
-    """End the process that holds a lock as it wants to be ended, and wait until it has; its id, or None if there is none.
+def stop(lock: Path, timeout: float, *, force: bool = False) -> int | None:
+    """End the process that holds a lock, and wait until it has ended.  Return its id, or None if there is none.
+
+    The signal is SIGTERM, or SIGKILL with `force`.  A hung process reacts to SIGKILL only.
 
     Raises:
         ServiceError: it does not end in time.
@@ -64,7 +66,7 @@ def stop(lock: Path, timeout: float) -> int | None:
     process = holder(lock)
     if process is None:
         return None
-    os.kill(process, signal.SIGTERM)
+    os.kill(process, signal.SIGKILL if force else signal.SIGTERM)
     until = time.monotonic() + timeout
     while holder(lock) == process:
         if time.monotonic() > until:

@@ -18,13 +18,17 @@ from .proof import Signer
 from .protocol import ANSWERED, Address, Answer, Ask, Greeting
 from .wire import GREETING, LONGEST, Frames, WireError, decode, encode, frame
 
-__all__ = ["Connection", "NoAnswerError", "RefusedError", "UnreachableError"]
+__all__ = ["Connection", "NoAnswerError", "RefusedError", "SilentError", "UnreachableError"]
 
 _PIECE = 1 << 18
 
 
 class UnreachableError(Exception):
     """Nobody answers at an address; the request was not sent."""
+
+
+class SilentError(UnreachableError):
+    """The kernel accepted the connection, but the process sent no greeting: it is stopped, stuck or overloaded."""
 
 
 class RefusedError(Exception):
@@ -36,9 +40,9 @@ class NoAnswerError(Exception):
 
 
 class Connection:
-    """A connection to one process.  `cluster` is the name that its cluster must have."""
+    """A connection to one process.  `cluster` is the name that its cluster must have, and `name`, if given, its own."""
 
-    def __init__(self, address: Address, cluster: str, signer: Signer | None = None, *, timeout: float = 1.0) -> None:
+    def __init__(self, address: Address, cluster: str, signer: Signer | None = None, *, timeout: float = 1.0, name: str = "") -> None:
         self._signer = signer
         self._number = 0
         self._frames = Frames(GREETING)
@@ -51,7 +55,7 @@ class Connection:
             self._greeting = msgspec.msgpack.decode(self._receive(monotonic() + timeout), type=Greeting)
         except TimeoutError:
             self._socket.close()
-            raise UnreachableError(f"what listens at {address} said nothing within {timeout:g} s") from None
+            raise SilentError(f"what listens at {address} said nothing within {timeout:g} s") from None
         except (OSError, WireError, msgspec.MsgspecError) as error:
             self._socket.close()
             raise UnreachableError(f"what listens at {address} is no process of a cluster: {error}") from None
@@ -59,6 +63,9 @@ class Connection:
         if self._greeting.cluster != cluster:
             self._socket.close()
             raise UnreachableError(f"cluster {self._greeting.cluster} listens at {address}, not {cluster}")
+        if name and self._greeting.name != name:
+            self._socket.close()
+            raise UnreachableError(f"{self._greeting.name} listens at {address}, not {name}")
 
     def ask(self, body: Value, *, timeout: float) -> Value:
         """The answer to a request, signed if there is a signer.

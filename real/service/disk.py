@@ -18,10 +18,13 @@ import trio
 from ..disk import RealDisk
 from .journal import Journal
 
-__all__ = ["FreshDisk", "LargeDisk", "ServiceDisk"]
+__all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
 
 LOG = ".wal"
 """How the names of logs end: files that only grow, or are replaced as a whole."""
+
+MARKS = "marks.json"
+"""Beside the data: how much of its logs was durable."""
 
 _Marks = dict[str, tuple[int, int]]
 

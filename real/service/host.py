@@ -17,7 +17,7 @@ from typing import NamedTuple
 import trio
 
 from ...properties.history import Value
-from .disk import ServiceDisk
+from .disk import MARKS, ServiceDisk
 from .door import Door, Rules
 from .journal import Journal
 from .links import Cluster, Links
@@ -29,9 +29,6 @@ PLAIN, REQUEST, REPLY, SIGN_OF_LIFE = 0, 1, 2, 3
 
 BEAT = 1.0
 """Seconds between two signs of life, by which every member knows of every other whether it can be heard."""
-
-MARKS = "marks.json"
-"""Beside the data: how much of its logs was durable."""
 
 SERVICE = ("service",)
 """The request that the host answers itself: how the process is."""

@@ -14,7 +14,7 @@ import sys
 from collections.abc import Sequence
 from importlib import import_module
 
-from .arguments import BAD_INPUT, INTERRUPTED, UNKNOWN, parse
+from .arguments import BAD_INPUT, FAILED, INTERRUPTED, UNKNOWN, parse
 
 __all__ = ["main"]
 
@@ -33,11 +33,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print("interrupted", file=sys.stderr)  # noqa: T201  # a command line's last word
         return INTERRUPTED
     except Exception as error:
-        from .errors import sentence_of, unknown  # noqa: PLC0415  # knows the errors of all parts
+        from .errors import UnhealthyError, sentence_of, unknown  # noqa: PLC0415  # knows the errors of all parts
+        from .output import escape  # noqa: PLC0415
 
         sentence = sentence_of(error)
         if sentence is None:
             raise
-        print(f"civictrust: {sentence}", file=sys.stderr)  # noqa: T201
-        return UNKNOWN if unknown(error) else BAD_INPUT
+        print(f"civictrust: {escape(sentence)}", file=sys.stderr)  # noqa: T201
+        return FAILED if isinstance(error, UnhealthyError) else UNKNOWN if unknown(error) else BAD_INPUT
     return code

@@ -24,6 +24,7 @@ def run(options: Namespace) -> int:
     cluster = read(options.cluster / CLUSTER, Cluster)
     changes = dict(_parse(change) for change in options.changes)
     if changes:
+        _refuse_shared({**cluster.nodes, LOG: cluster.log, **changes})
         folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}"))]
         found = {folder.name: read(folder / NODE, Node) for folder in folders}
         pattern = next((node for name, node in found.items() if name != LOG), None)
@@ -41,6 +42,13 @@ def run(options: Namespace) -> int:
     text = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
     show(options, {"addresses": addresses}, f"{text}\nstart each process anew, one after the other" if changes else text)
     return GOOD
+
+
+def _refuse_shared(addresses: Mapping[str, str]) -> None:
+    owners: dict[str, str] = {}
+    for name, address in addresses.items():
+        if owners.setdefault(address, name) != name:
+            raise BadInputError(f"nothing was changed: {owners[address]} and {name} would both listen at {address}; choose another port")
 
 
 def _moved(file: Kind, changes: Mapping[str, str]) -> Kind:

@@ -22,6 +22,7 @@ class _Parser(argparse.ArgumentParser):
     """Exits with 3 where argparse would exit with 2, which here means that nobody knows."""
 
     def error(self, message: str) -> NoReturn:
+        message = message if message.isprintable() else ascii(message)
         self.exit(BAD_INPUT, f"{self.prog}: {message}; see {self.prog} --help\n")
 
 
@@ -43,7 +44,9 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
 
     _init(add("init", "make a cluster's folders, keys and configuration", asks=False))
     _serve(add("serve", "run one process of the cluster"))
-    add("stop", "end a process that was started on this machine").add_argument("process", metavar="PROCESS", help=_PROCESS)
+    stop = add("stop", "end a process that was started on this machine")
+    stop.add_argument("process", metavar="PROCESS", help=_PROCESS)
+    stop.add_argument("--force", action="store_true", help="send SIGKILL, which ends a hung process too; no data is lost")
     _issue(add("issue", "have a document issued"))
     _verify(add("verify", "verify documents: of the cluster, or offline bundles of them"))
     status = add("status", "show every process: role, mode, log, and whom it hears")
@@ -58,8 +61,8 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name makes a new node's folder"
     )
     _keys(add("keys", "list, register, rotate or revoke issuers' keys"))
-    documents = add("documents", "list documents, and what they are worth")
-    documents.add_argument("--signed-by", metavar="KEY", default="", help="only those that this key signed (see `civictrust keys list`)")
+    documents = add("documents", "list documents with their time, subject and verdict")
+    documents.add_argument("--signed-by", type=_text, metavar="KEY", default="", help="only those that this key signed")
     _reissue(add("reissue", "issue suspect documents again, with the issuer's present key"))
     options = parser.parse_args(arguments)
     if options.command is None:
@@ -108,15 +111,18 @@ def _serve(command: argparse.ArgumentParser) -> None:
 def _issue(command: argparse.ArgumentParser) -> None:
     _operator(command)
     command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="what the document says, as a JSON object")
-    command.add_argument("--issuer", metavar="NAME", help="whose document it is")
-    command.add_argument("--subject", metavar="TEXT", help="what it says, as a line of text")
+    command.add_argument("--issuer", type=_text, metavar="NAME", help="whose document it is")
+    command.add_argument("--subject", type=_text, metavar="TEXT", help="what it says, as a line of text")
     command.add_argument(
-        "--request", metavar="NAME", help="names the request; the same name again issues nothing new (default: a new name)"
+        "--request",
+        type=_text,
+        metavar="NAME",
+        help="names the request: a repeat issues nothing new, and another document of that name is refused (default: a new name)",
     )
 
 
 def _verify(command: argparse.ArgumentParser) -> None:
-    command.add_argument("requests", nargs="*", metavar="REQUEST", help="the request of a document that the cluster issued")
+    command.add_argument("requests", nargs="*", type=_text, metavar="REQUEST", help="the request of a document that the cluster issued")
     command.add_argument(
         "--bundle", action="append", type=Path, default=[], metavar="FILE", help="verify an offline bundle; asks no cluster"
     )
@@ -156,8 +162,8 @@ def _keys(command: argparse.ArgumentParser) -> None:
     rotate = actions.add_parser("rotate", help="a new key in place of the present one", parents=[shared], epilog=_CODES)
     for new in (register, rotate):
         _operator(new)
-        new.add_argument("issuer", metavar="ISSUER", help="whose key it will be")
-        new.add_argument("--id", metavar="NAME", help="what the key will be called (default: the issuer and a number)")
+        new.add_argument("issuer", type=_text, metavar="ISSUER", help="whose key it will be")
+        new.add_argument("--id", type=_text, metavar="NAME", help="the key's name; with it a repeat makes no second key")
     rotate.add_argument(
         "--overlap",
         type=_duration,
@@ -188,12 +194,20 @@ def _members(command: argparse.ArgumentParser) -> None:
 
 def _reissue(command: argparse.ArgumentParser) -> None:
     _operator(command)
-    command.add_argument("digests", nargs="*", metavar="DIGEST", help="which documents (see `civictrust documents`)")
-    command.add_argument("--signed-by", metavar="KEY", help="all suspect documents of this key")
+    command.add_argument("digests", nargs="*", type=_text, metavar="DIGEST", help="which documents (see `civictrust documents`)")
+    command.add_argument("--signed-by", type=_text, metavar="KEY", help="all suspect documents of this key")
 
 
 def _operator(command: argparse.ArgumentParser) -> None:
     command.add_argument("--key", type=Path, metavar="FILE", help="the operator's key (default operator.key in the cluster's folder)")
+
+
+def _text(text: str) -> str:
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not valid UTF-8") from None
+    return text
 
 
 def _whole(text: str) -> int:
@@ -225,6 +239,8 @@ def _names(text: str) -> tuple[str, ...]:
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
         raise argparse.ArgumentTypeError(f"{text!r} is no list of different names")
+    if not text.isprintable():
+        raise argparse.ArgumentTypeError(f"{text!r} contains a control character")
     return names
 
 

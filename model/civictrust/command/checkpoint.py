@@ -15,9 +15,6 @@ from .cluster import Client
 from .errors import NobodyKnowsError
 from .output import show
 
-BATCH = 64
-"""Documents that are asked for together."""
-
 
 def run(options: Namespace) -> int:
     """Write one."""
@@ -34,7 +31,7 @@ def run(options: Namespace) -> int:
     show(
         options,
         facts,
-        f"{options.file} has {len(ledger.entries)} documents and the state {checkpoint.state_hash} at index {checkpoint.index}",
+        [f"{options.file} has {len(ledger.entries)} documents and the state {checkpoint.state_hash} at index {checkpoint.index}"],
     )
     return GOOD
 
@@ -42,17 +39,7 @@ def run(options: Namespace) -> int:
 def _documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
     """Every document of the log, from whichever node has it."""
     digests = list(dict.fromkeys(entry.digest for entry in ledger.entries))
-    for start in range(0, len(digests), BATCH):
-        wanted = digests[start : start + BATCH]
-        found: dict[str, bytes] = {}
-        for name in client.cluster.nodes:
-            missing = [digest for digest in wanted if digest not in found]
-            if not missing:
-                break
-            match client.ask_one(name, ("contents", *missing)):
-                case tuple(contents) if len(contents) == len(missing):
-                    found.update((digest, data) for digest, data in zip(missing, contents, strict=True) if isinstance(data, bytes))
-        lacking = next((digest for digest in wanted if digest not in found), None)
-        if lacking is not None:
-            raise NobodyKnowsError(f"no node that answers has document {lacking[:16]}: start all nodes, see civictrust status")
-        yield from (found[digest] for digest in wanted)
+    for digest, content in zip(digests, client.read_contents(digests), strict=True):
+        if content is None:
+            raise NobodyKnowsError(f"no node that answers has document {digest[:16]}: start all nodes, see civictrust status")
+        yield content

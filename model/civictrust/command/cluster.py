@@ -6,7 +6,7 @@ Requests have names and take effect once, so they are repeated at other nodes un
 from __future__ import annotations
 
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from time import monotonic, sleep
 
@@ -15,6 +15,7 @@ from ....real.service.client import Connection, NoAnswerError, UnreachableError
 from ....real.service.proof import Signer
 from .errors import NobodyKnowsError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
+from .output import rows_of
 
 __all__ = ["Asked", "Client"]
 
@@ -26,6 +27,9 @@ LOCAL = 1.0
 
 PAUSE = 0.05
 """Seconds between two attempts."""
+
+BATCH = 64
+"""Documents that are asked for together."""
 
 Asked = Mapping[str, Value | Exception]
 """What each process answered, or why it did not."""
@@ -46,7 +50,7 @@ class Client:
 
     def _connection(self, name: str, signer: Signer | None, timeout: float) -> Connection:
         address = self.cluster.log if name == LOG else self.cluster.nodes[name]
-        return Connection(parse_address(address), self.cluster.name, signer, timeout=timeout)
+        return Connection(parse_address(address), self.cluster.name, signer, timeout=timeout, name=name)
 
     def ask(self, body: Value, signer: Signer | None = None, *, attempt: float = ATTEMPT) -> tuple[Value, ...]:
         """The cluster's answer; one node gets `attempt` seconds.
@@ -83,6 +87,17 @@ class Client:
         excuses = "; ".join(f"{name}: {why}" for name, why in told.items())
         raise NobodyKnowsError(f"no node answered for the cluster within {self._timeout:g} s ({excuses}); see civictrust status")
 
+    def ask_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
+        """Return the rows of the cluster's answer, with names for their fields.
+
+        Raises:
+            NobodyKnowsError: There was no answer in time, or the leader does not know the request.
+        """
+        answer = self.ask(body)
+        if answer[:1] == ("rejected",):
+            raise NobodyKnowsError(f"the leader does not know the request {body[0]!r}: upgrade all nodes, see civictrust status")
+        return rows_of(answer, fields)
+
     def ask_each(self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL) -> Asked:
         """What every node answers for itself, and the log if it is asked too."""
         names = [*self.cluster.nodes, *([LOG] if log else [])]
@@ -97,6 +112,23 @@ class Client:
                 return connection.ask(body, timeout=timeout)
         except (UnreachableError, NoAnswerError) as error:
             return error
+
+    def read_contents(self, digests: Sequence[str]) -> Iterator[bytes | None]:
+        """Yield the stored content of each document from any node that has it, or None if no node that answers does."""
+        nodes = [*self.cluster.nodes]
+        for start in range(0, len(digests), BATCH):
+            wanted = digests[start : start + BATCH]
+            found: dict[str, bytes] = {}
+            for name in tuple(nodes):
+                missing = [digest for digest in wanted if digest not in found]
+                if not missing:
+                    break
+                match self.ask_one(name, ("contents", *missing)):
+                    case tuple(contents) if len(contents) == len(missing):
+                        found.update((digest, data) for digest, data in zip(missing, contents, strict=True) if isinstance(data, bytes))
+                    case _:  # Ask it last from now on: a hung node would cost a timeout for every batch.
+                        nodes.append(nodes.pop(nodes.index(name)))
+            yield from map(found.get, wanted)
 
     def attempts(self) -> Iterator[None]:
         """Again and again, until the time is up."""

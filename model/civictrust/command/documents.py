@@ -1,18 +1,23 @@
-"""`civictrust documents`: what was issued, with which key, and what it is worth."""
+"""`civictrust documents`: what was issued, when and with which key, and its verdict."""
 
 from __future__ import annotations
 
 from argparse import Namespace
 
 from ....properties.history import Value
-from .arguments import GOOD
+from ....real.service.clock import written
+from ..document import parse_signed
+from .arguments import GOOD, UNKNOWN
 from .cluster import Client
 from .errors import BadInputError
-from .output import rows_of, show, table
+from .output import count, escape, show, table
 
 __all__ = ["documents_of", "run"]
 
 FIELDS = ("request", "key", "digest", "index", "verdict")
+
+SUBJECT_WIDTH = 60
+"""Characters of a subject that the table shows.  --json has all of it."""
 
 
 def documents_of(client: Client, key: str) -> list[dict[str, Value]]:
@@ -21,18 +26,44 @@ def documents_of(client: Client, key: str) -> list[dict[str, Value]]:
     Raises:
         BadInputError: there is no such key.
     """
-    documents = rows_of(client.ask(("documents", key)), FIELDS)
-    if key and not documents:
-        known = [str(row[0]) for row in client.ask(("keys",)) if isinstance(row, tuple)]
-        if key not in known:
-            raise BadInputError(f"there is no key {key!r}; there are {', '.join(known)}")
+    documents = client.ask_rows(("documents", key), FIELDS)
+    if not documents:
+        _check_key(client, key)
     return documents
 
 
+def _check_key(client: Client, key: str) -> None:
+    if key:
+        known = [str(row["key"]) for row in client.ask_rows(("keys",), ("key",))]
+        if key not in known:
+            raise BadInputError(f"there is no key {key!r}; there are {', '.join(known)}")
+
+
 def run(options: Namespace) -> int:
-    """List them."""
-    documents = documents_of(Client(options), options.signed_by)
-    rows = [[document[field] for field in FIELDS] for document in documents]
-    text = table(("REQUEST", "KEY", "DIGEST", "INDEX", "VERDICT"), rows) if rows else "there are none"
-    show(options, {"documents": documents}, text)
-    return GOOD
+    """List the documents.  The exit code is 2 if a subject could not be read."""
+    client = Client(options)
+    documents = client.ask_rows(("entries", options.signed_by), (*FIELDS, "time"))
+    if not documents:
+        _check_key(client, options.signed_by)
+    rows = []
+    contents = client.read_contents([str(document["digest"]) for document in documents])
+    for document, content in zip(documents, contents, strict=True):
+        stored = None if content is None else parse_signed(content).document
+        subject = "(unavailable)" if stored is None else _shorten(stored.subject)
+        time = document["time"]
+        document["time"] = written(time) if isinstance(time, int | float) and time else None
+        document["issuer"] = stored and stored.issuer
+        document["subject"] = stored.subject if stored is not None and options.json else None  # A table need not hold them all.
+        # The verdict is last, so that no subject can pass for it.
+        rows.append([*(document[field] for field in FIELDS[:4]), document["time"] or "-", subject, document["verdict"]])
+    lines = table(("REQUEST", "KEY", "DIGEST", "INDEX", "TIME", "SUBJECT", "VERDICT"), rows).split("\n") if rows else ["there are none"]
+    unavailable = sum(document["issuer"] is None for document in documents)
+    if unavailable:
+        lines.append(f"no node that answers has the content of {count(unavailable, 'document')}; see civictrust status")
+    show(options, {"documents": documents}, lines)
+    return UNKNOWN if unavailable else GOOD
+
+
+def _shorten(subject: str) -> str:
+    text = escape(subject[: SUBJECT_WIDTH + 1])
+    return text if len(text) <= SUBJECT_WIDTH else f"{text[: SUBJECT_WIDTH - 3]}..."

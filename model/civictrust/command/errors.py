@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__all__ = ["BadInputError", "NobodyKnowsError", "sentence_of", "unknown"]
+__all__ = ["BadInputError", "NobodyKnowsError", "UnhealthyError", "sentence_of", "unknown"]
 
 
 class BadInputError(ValueError):
@@ -11,6 +11,10 @@ class BadInputError(ValueError):
 
 class NobodyKnowsError(Exception):
     """Nobody could say in time what is so, or what became of a request."""
+
+
+class UnhealthyError(Exception):
+    """A process is not in the state that the command was to bring it to.  The exit code is 1."""
 
 
 def unknown(error: BaseException) -> bool:
@@ -26,7 +30,7 @@ def sentence_of(error: BaseException) -> str | None:
     from ..store import StoreCorruptionError  # noqa: PLC0415
 
     leaf = _leaf(error)
-    expected = (BadInputError, NobodyKnowsError, RefusedError, ServiceError, StoreCorruptionError, WalCorruptionError)
+    expected = (BadInputError, NobodyKnowsError, RefusedError, ServiceError, StoreCorruptionError, UnhealthyError, WalCorruptionError)
     if isinstance(leaf, expected):
         return str(leaf)
     if isinstance(leaf, OSError):

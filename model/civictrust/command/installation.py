@@ -4,6 +4,7 @@
 
     DIR/cluster.json     what clients know: addresses and public keys
     DIR/operator.key     the secret of the operator who made the cluster; keep it away from the nodes
+    DIR/revocations.json the revocations that were made from this folder
     DIR/n1/node.json     what a process must know, secrets included; the folder can be moved to another machine
     DIR/n1/data/         its disk
 
@@ -25,9 +26,25 @@ from ....properties.output import write_whole
 from ....real.service.protocol import Address
 from .errors import BadInputError
 
-__all__ = ["CLUSTER", "DATA", "LOCK", "LOG", "NODE", "OPERATOR", "Cluster", "Node", "Operator", "parse_address", "read", "write"]
+__all__ = [
+    "CLUSTER",
+    "DATA",
+    "LOCK",
+    "LOG",
+    "NODE",
+    "OPERATOR",
+    "REVOCATIONS",
+    "Cluster",
+    "Node",
+    "Operator",
+    "Revocation",
+    "Revocations",
+    "parse_address",
+    "read",
+    "write",
+]
 
-CLUSTER, NODE, OPERATOR = "cluster.json", "node.json", "operator.key"
+CLUSTER, NODE, OPERATOR, REVOCATIONS = "cluster.json", "node.json", "operator.key", "revocations.json"
 
 DATA, LOCK = "data", "lock"
 """In a process's folder: its disk, and the file that the running process holds."""
@@ -83,15 +100,29 @@ class Operator(msgspec.Struct, frozen=True, tag="operator", tag_field="kind"):
     secret: str
 
 
-Kind = TypeVar("Kind", Cluster, Node, Operator)
+class Revocation(msgspec.Struct, frozen=True):
+    """An acknowledged revocation: the key's name, its public half in hexadecimal, and the time of the theft in seconds since 1970."""
+
+    key: str
+    public: str
+    since: float | None
 
 
-def write(path: Path, content: Cluster | Node | Operator) -> None:
+class Revocations(msgspec.Struct, frozen=True, tag="revocations", tag_field="kind"):
+    """The operator's record of revocations; see `revocations.py`."""
+
+    revocations: tuple[Revocation, ...]
+
+
+Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations)
+
+
+def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
     """Write one of the files, for its owner's eyes only unless it is the clients'."""
     fields = msgspec.to_builtins(content)
     whole = {"format": f"civictrust.{fields.pop('kind')}/{VERSION}", **fields}
     whole["checksum"] = _checksum(whole)
-    usual = os.umask(0o022 if isinstance(content, Cluster) else 0o077)
+    usual = os.umask(0o022 if isinstance(content, Cluster | Revocations) else 0o077)
     try:
         write_whole(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
     finally:
@@ -119,9 +150,8 @@ def read(path: Path, kind: type[Kind]) -> Kind:
     family, _, version = form.partition("/")
     checksum = whole.pop("checksum", None)
     if checksum != _checksum(whole):
-        raise BadInputError(
-            f"{path} is damaged or was edited: its checksum is wrong; restore it, or change addresses with civictrust address"
-        )
+        advice = "restore it, or change addresses with civictrust address" if what in ("cluster", "node") else "restore it from a copy"
+        raise BadInputError(f"{path} is damaged or was edited: its checksum is wrong; {advice}")
     if family != f"civictrust.{what}":
         raise BadInputError(f"{path} is no {what} file of civictrust, but {form[:40]!r}")
     if version != str(VERSION):

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import shlex
+import sys
 from argparse import Namespace
 from pathlib import Path
 
@@ -12,24 +14,30 @@ from ..document import MAX_TEXT, canonical_text
 from .arguments import GOOD
 from .cluster import Client
 from .errors import BadInputError, NobodyKnowsError
-from .output import show
+from .output import escape, show
 
 
 def run(options: Namespace) -> int:
     """Issue it."""
-    if not options.issuer or bool(options.subject) == bool(options.file):
+    if not options.issuer or options.subject == "" or bool(options.subject) == bool(options.file):
         raise BadInputError("a document needs an issuer and either a subject or a file: --issuer registry --subject 'lot 7 belongs to Ada'")
     subject = options.subject or _read(options.file)
     client = Client(options)
-    request = options.request or f"r-{new_secret().hex()[:16]}"
+    request = f"r-{new_secret().hex()[:16]}" if options.request is None else options.request
+    again = f"the document may have been issued: repeat the command with --request {shlex.quote(request)}"
     try:
         reply = client.ask(("issue", request, options.issuer, subject, now()), client.signer())
     except NobodyKnowsError as error:
-        raise NobodyKnowsError(f"{error}; the document may have been issued: repeat the command with --request {request}") from None
+        raise NobodyKnowsError(f"{error}; {again}") from None
+    except KeyboardInterrupt:
+        print(escape(again), file=sys.stderr)  # noqa: T201  # Without the name, a repeat could issue the document twice.
+        raise
     match reply:
         case ("issued", int(index)):
-            show(options, {"request": request, "issued": True, "index": index}, f"issued {request} at index {index}")
+            show(options, {"request": request, "issued": True, "index": index}, [f"issued {request} at index {index}"])
             return GOOD
+        case (_, "the request was aborted"):
+            raise BadInputError(f"{request} was not issued: an earlier request of that name was aborted; choose another name")
         case (_, why):
             raise BadInputError(f"{request} was not issued: {why}")
     raise NobodyKnowsError(f"the cluster answered in a way that this version does not know: {reply}")

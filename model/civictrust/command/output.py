@@ -8,18 +8,36 @@ from collections.abc import Mapping, Sequence
 
 from ....properties.history import Value
 
-__all__ = ["rows_of", "show", "table"]
+__all__ = ["count", "escape", "rows_of", "show", "table"]
 
 
-def show(options: Namespace, document: Mapping[str, object], text: str) -> None:
-    """Print one of the two."""
-    # Bytes are keys, digests and signatures, which people know in hexadecimal.
-    print(json.dumps(document, indent=2, default=lambda value: value.hex()) if options.json else text)  # noqa: T201  # a result
+def escape(text: str) -> str:
+    """Return `text` as one printable line: control characters, line ends and lone surrogates become backslash escapes."""
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else character.encode("unicode_escape").decode() for character in text)
+
+
+def count(number: int, noun: str) -> str:
+    """Return "1 document" or "2 documents"."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def show(options: Namespace, document: Mapping[str, object], text: str | Sequence[str]) -> None:
+    """Print `document` with --json, and otherwise `text`, escaped.
+
+    Pass a list of lines if the text contains a name.  A line end inside the name then cannot start a line of its own.
+    """
+    if options.json:
+        # Bytes are keys, digests and signatures, which people know in hexadecimal.
+        print(json.dumps(document, indent=2, default=lambda value: value.hex()))  # noqa: T201  # a result
+    else:
+        print("\n".join(map(escape, text.split("\n") if isinstance(text, str) else text)))  # noqa: T201
 
 
 def table(heads: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
-    """Rows under their heads, each column as wide as it must be."""
-    lines = [heads, *([str(cell) for cell in row] for row in rows)]
+    """Return the rows under their heads, one line each, with every cell escaped."""
+    lines = [heads, *([escape(str(cell)) for cell in row] for row in rows)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(heads))]
     return "\n".join("  ".join(f"{cell:{width}}" for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines)
 

@@ -27,5 +27,5 @@ def run(options: Namespace) -> int:
         done = kind == "issued"
         results.append({"digest": digest, "issued": done, "index" if done else "why": value})
         lines.append(f"{digest[:16]}  {'issued again at index' if done else 'not issued again:'} {value}")
-    show(options, {"documents": results}, "\n".join(lines) or "there is nothing to issue again")
+    show(options, {"documents": results}, lines or "there is nothing to issue again")
     return GOOD if all(result["issued"] for result in results) else FAILED

@@ -2,6 +2,8 @@
 
 Three of the four checks after a restore are made here, before any process has started: the state is the checkpoint's, every document
 verifies, every revocation is there.  The fourth is that a new document is issued and anchored, which takes the running cluster.
+
+Everything after the checkpoint is lost, including revocations.  The command says so, and lists those in the operator's record.
 """
 
 from __future__ import annotations
@@ -15,7 +17,8 @@ import msgspec
 import trio
 
 from ....real.service import background
-from ....real.service.disk import FreshDisk
+from ....real.service.clock import written
+from ....real.service.disk import MARKS, FreshDisk
 from ...raft import RaftStorage, Snapshot
 from ..checkpoint import check_documents, check_revocations, check_state, read_checkpoint
 from ..document import parse_signed
@@ -24,8 +27,11 @@ from ..ledger import Ledger
 from ..store import ContentStore
 from .arguments import FAILED, GOOD
 from .errors import BadInputError
-from .installation import DATA, LOCK, LOG, NODE, Node, read
+from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read
 from .output import show
+from .revocations import find_lost, read_revocations, repeat_command
+
+LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
 
 
 def run(options: Namespace) -> int:
@@ -36,6 +42,7 @@ def run(options: Namespace) -> int:
             f"{options.cluster} has no node's folder: restore needs the folders that civictrust init made, without their data"
         )
     nodes = [read(folder / NODE, Node) for folder in folders]
+    recorded = read_revocations(options.cluster)
     for folder in folders:
         if background.holder(folder / LOCK) is not None:
             raise BadInputError(f"{folder.name} is running: stop all nodes before a restore")
@@ -55,6 +62,7 @@ def run(options: Namespace) -> int:
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
+    lost = [repeat_command(revocation) for revocation in find_lost(recorded, ledger.key_use())]
     facts = {
         "restored": not problem,
         "problem": problem or None,
@@ -62,17 +70,23 @@ def run(options: Namespace) -> int:
         "state_hash": checkpoint.state_hash,
         "documents": msgspec.to_builtins(standing),
         "revocations": len(checkpoint.revocations),
+        "taken": written(checkpoint.time),
+        "warning": LOST,
+        "repeat": lost,
     }
     if problem:
-        show(options, facts, f"nothing was restored: {problem}")
+        show(options, facts, [f"nothing was restored: {problem}"])
         return FAILED
     lines = (
         f"{', '.join(folder.name for folder in folders)} have the state {checkpoint.state_hash} at index {checkpoint.index}",
         f"{standing.verified} documents verify: {standing.valid} valid, {standing.suspect} suspect, {standing.revoked} revoked",
         f"{len(checkpoint.revocations)} revocations are there",
-        "next: start all processes, issue a document, and verify it",
+        f"WARNING: the checkpoint is from {written(checkpoint.time)}; {LOST}",
+        f"{REVOCATIONS} records {'these' if lost else 'none'} to repeat; it lacks any that were made elsewhere or by an earlier release",
+        *(f"  {command}" for command in lost),
+        "next: start all processes, repeat the revocations and rotations, then issue a document and verify it",
     )
-    show(options, facts, "\n".join(lines))
+    show(options, facts, lines)
     return GOOD
 
 
@@ -89,5 +103,6 @@ async def _fill(folder: Path, snapshot: Snapshot, documents: Iterator[bytes]) ->
     disk.finish()
     if (folder / DATA).exists():
         (folder / DATA).rmdir()
+    (folder / MARKS).unlink(missing_ok=True)  # It holds the sizes of the logs that this disk replaces.
     draft.rename(folder / DATA)
     disk.finish()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
+import time
 from argparse import Namespace
 from pathlib import Path
 
@@ -25,7 +26,7 @@ from ..keys import KeyRing
 from ..node import CivicTrustNode, program
 from ..store import ContentStore
 from .arguments import GOOD, INTERRUPTED
-from .errors import BadInputError
+from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read
 from .output import show
 from .requests import Dialect, Rules
@@ -35,7 +36,7 @@ INCARNATION, OUTPUT = "incarnation", "output.txt"
 RAFT = "raft"
 """How the files with a node's term, vote and log are called: `raft.wal`, and further ones."""
 
-JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged")
+JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial")
 """Observations that are written down when they change."""
 
 
@@ -43,33 +44,55 @@ def run(options: Namespace) -> int:
     """Serve until told to stop."""
     folder = folder_of(options)
     node = read(folder / NODE, Node)
-    address = parse_address(node.listen)
     if options.detach:
-
-        def is_up() -> bool:
-            # A process listens before its program has read its disk, and may yet find that it cannot.
-            try:
-                with Connection(address, node.cluster, timeout=0.5) as connection:
-                    connection.ask(("log-checkpoint",) if node.name == LOG else ("status",), timeout=0.5)
-            except (UnreachableError, NoAnswerError):
-                return False
-            return True
-
-        if background.holder(folder / LOCK) is None:
-            command = [sys.executable, "-m", f"{__package__}", "serve", str(folder.absolute())]
-            if options.memory:
-                command += ["--memory", str(options.memory)]
-            background.start(command, folder / OUTPUT, is_up, options.timeout)
-        process = background.holder(folder / LOCK)
-        show(
-            options, {"name": node.name, "address": node.listen, "process": process}, f"{node.name} serves at {address}, process {process}"
-        )
-        return 0
+        _detach(node, folder, options)
+        return GOOD
     with locked(folder / LOCK):
         (folder / DATA).mkdir(exist_ok=True)
         _refuse_newer(folder / DATA)
         stopped = trio.run(_serve, node, folder, options)
     return INTERRUPTED if stopped is signal.SIGINT else GOOD
+
+
+def _detach(node: Node, folder: Path, options: Namespace) -> None:
+    """Start the process unless it runs, and wait until it answers.
+
+    Raises:
+        UnhealthyError: It runs and does not answer.
+    """
+    process = background.holder(folder / LOCK)
+    if process is None:
+        if is_serving(node):
+            raise BadInputError(f"{node.name} serves at {node.listen} already, from another folder or machine; stop that process first")
+        command = [sys.executable, "-m", f"{__package__}", "serve", str(folder.absolute())]
+        if options.memory:
+            command += ["--memory", str(options.memory)]
+        process = background.start(command, folder / OUTPUT, lambda: is_serving(node), options.timeout)
+    elif options.memory:
+        raise BadInputError(f"{node.name} runs already as process {process}, so --memory would have no effect; stop it first")
+    else:
+        until = time.monotonic() + options.timeout
+        while not is_serving(node):
+            if background.holder(folder / LOCK) != process:
+                raise UnhealthyError(f"{node.name} has just ended, which was process {process}; repeat the command")
+            if time.monotonic() > until:
+                raise UnhealthyError(
+                    f"{node.name} is hung: process {process} runs, but has not answered at {node.listen} for {options.timeout:g} s; "
+                    f"end it with civictrust stop {node.name} --force, then start it again"
+                )
+            time.sleep(background.LOOK)
+    facts = {"name": node.name, "address": node.listen, "process": process}
+    show(options, facts, [f"{node.name} serves at {node.listen}, process {process}"])
+
+
+def is_serving(node: Node) -> bool:
+    """Return True if the program of this process answers.  A process listens before it has read its disk, which may yet fail."""
+    try:
+        with Connection(parse_address(node.listen), node.cluster, timeout=0.5, name=node.name) as connection:
+            connection.ask(("log-checkpoint",) if node.name == LOG else ("status",), timeout=0.5)
+    except (UnreachableError, NoAnswerError):
+        return False
+    return True
 
 
 def folder_of(options: Namespace) -> Path:

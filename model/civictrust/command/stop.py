@@ -3,17 +3,34 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from pathlib import Path
 
 from ....real.service import background
-from .installation import LOCK
+from ....real.service.life import ServiceError
+from .arguments import GOOD
+from .errors import BadInputError, UnhealthyError
+from .installation import LOCK, NODE, Node, read
 from .output import show
-from .serve import folder_of
+from .serve import folder_of, is_serving
 
 
 def run(options: Namespace) -> int:
     """End it, or see that it has ended."""
     folder = folder_of(options)
-    process = background.stop(folder / LOCK, options.timeout)
+    try:
+        process = background.stop(folder / LOCK, options.timeout, force=options.force)
+    except ServiceError as error:
+        advice = "it is stuck in the kernel, so restart its machine" if options.force else "it is hung, so repeat the command with --force"
+        raise UnhealthyError(f"{error}; {advice}") from None
+    if process is None and _serves_elsewhere(folder):
+        raise UnhealthyError(f"{folder.name} still serves, from another folder or machine; run this command there")
     told = f"{folder.name} did not run" if process is None else f"{folder.name} has ended, which was process {process}"
-    show(options, {"name": folder.name, "process": process}, told)
-    return 0
+    show(options, {"name": folder.name, "process": process}, [told])
+    return GOOD
+
+
+def _serves_elsewhere(folder: Path) -> bool:
+    try:
+        return is_serving(read(folder / NODE, Node))
+    except BadInputError:  # A damaged file has no address to ask, and must not keep a script from stopping the other processes.
+        return False

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from ....properties.output import write_whole
 from ..document import DocumentVerdict
-from ..verification import MAX_BUNDLE, Trust, verify_bundles
+from ..verification import MAX_BUNDLE, Trust, verify_bundle, verify_bundles
 from .arguments import BAD_INPUT, FAILED, GOOD
 from .cluster import Client
 from .errors import BadInputError, NobodyKnowsError
@@ -31,14 +31,16 @@ def run(options: Namespace) -> int:
         registrar=bytes.fromhex(cluster.registrar),
         issuers={issuer: bytes.fromhex(key) for issuer, key in cluster.issuers.items()},
     )
-    bundles = {str(path): _read(path) for path in options.bundle}
+    # A list, because a file and a request may have the same name.
+    bundles = [(str(path), _read(path)) for path in dict.fromkeys(options.bundle)]
+    notes = ["a bundle does not know of revocations after it was saved; verify its request to ask the cluster"] if bundles else []
     if options.requests:
         client = Client(options)
-        for request in options.requests:
-            bundles[request] = _fetch(client, request)
+        for request in dict.fromkeys(options.requests):
+            bundles.append((request, _fetch(client, request)))
             if options.save:
-                write_whole(options.save / f"{_file_name(request)}.bundle", [bundles[request]])
-    found = verify_bundles(bundles.values(), trust)
+                notes.append(f"saved {request} as {_save(options.save, request, bundles[-1][1], trust)}")
+    found = verify_bundles([data for _, data in bundles], trust)
     documents = [
         {
             "name": name,
@@ -48,9 +50,10 @@ def run(options: Namespace) -> int:
             "request": each.request,
             "digest": each.digest,
         }
-        for name, each in zip(bundles, found, strict=True)
+        for (name, _), each in zip(bundles, found, strict=True)
     ]
-    show(options, {"documents": documents}, "\n".join(f"{each['name']}: {each['verdict']}, {each['reason']}" for each in documents))
+    lines = [f"{each['name']}: {each['verdict']}, {each['reason']}" for each in documents]
+    show(options, {"documents": documents, "notes": notes}, [*lines, *notes])
     if any(each.failed == "bundle" for each in found):
         return BAD_INPUT
     return GOOD if all(each.verdict is DocumentVerdict.VALID for each in found) else FAILED
@@ -74,6 +77,15 @@ def _fetch(client: Client, request: str) -> bytes:
 def _read(path: Path) -> bytes:
     with path.open("rb") as file:
         return file.read(MAX_BUNDLE + 1)
+
+
+def _save(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
+    """Write a bundle and return its path.  Different requests can map to one file name, so never replace another document's bundle."""
+    path, digest = folder / f"{_file_name(request)}.bundle", verify_bundle(bundle, trust).digest
+    if path.exists() and verify_bundle(_read(path), trust).digest not in ("", digest):
+        path = path.with_name(f"{path.stem}-{digest[:16]}.bundle")
+    write_whole(path, [bundle])
+    return path
 
 
 def _file_name(request: str) -> str:

@@ -1,0 +1,71 @@
+"""The operator's record of acknowledged revocations, kept in `revocations.json` beside `cluster.json`.
+
+A restore sets the cluster back to a checkpoint, so a key that was revoked later signs again.  This record is outside the nodes' data and
+survives the restore.  `restore` and `status` compare it with the cluster's keys, and name each revocation that must be repeated.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shlex
+from collections.abc import Iterable
+from pathlib import Path
+
+from ....real.service.clock import written
+from ..ledger import KeyUse
+from ..timeline import KeyStatus
+from .installation import REVOCATIONS, Revocation, Revocations, read, write
+
+__all__ = ["find_lost", "read_revocations", "record_revocation", "repeat_command"]
+
+
+def read_revocations(folder: Path) -> tuple[Revocation, ...]:
+    """Return the revocations that were made from this cluster folder.
+
+    Raises:
+        BadInputError: The file is damaged.
+    """
+    path = folder / REVOCATIONS
+    return read(path, Revocations).revocations if os.path.lexists(path) else ()
+
+
+def record_revocation(folder: Path, new: Revocation) -> None:
+    """Add a revocation to the record.  Of several for one key, keep the earliest theft.
+
+    Raises:
+        BadInputError: The file is damaged.
+        OSError: It cannot be written.
+    """
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)  # Two operators may revoke at the same time.
+        by_key = {revocation.public: revocation for revocation in read_revocations(folder)}
+        times = [since for since in (new.since, by_key.get(new.public, new).since) if since is not None]
+        by_key[new.public] = Revocation(new.key, new.public, min(times, default=None))
+        write(folder / REVOCATIONS, Revocations(tuple(by_key.values())))
+    finally:
+        os.close(descriptor)
+
+
+def find_lost(revocations: Iterable[Revocation], keys: Iterable[KeyUse]) -> list[Revocation]:
+    """Return the revocations whose key is not revoked, or has a valid document from after the theft.
+
+    A key that the cluster does not have needs no revocation.  Keys are matched by their public half, since a name can be used again.
+    """
+    by_public = {key.public.hex(): key for key in keys}
+
+    def is_lost(revocation: Revocation) -> bool:
+        key = by_public.get(revocation.public)
+        if key is None:
+            return False
+        valid_since_theft = revocation.since is not None and key.last_valid is not None and key.last_valid >= revocation.since
+        return key.status != KeyStatus.REVOKED or valid_since_theft
+
+    return [revocation for revocation in revocations if is_lost(revocation)]
+
+
+def repeat_command(revocation: Revocation) -> str:
+    """Return the command that makes the revocation again."""
+    since = () if revocation.since is None else ("--since", written(revocation.since))
+    return shlex.join(("civictrust", "keys", "revoke", revocation.key, *since))
