@@ -6,6 +6,8 @@ the record of a run.
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import msgspec
 
 from ..properties.verdict import Status, Verdict
@@ -16,7 +18,7 @@ __all__ = ["Call", "Check", "Counts", "DrillReport", "Lane", "Moment", "Stretch"
 class Moment(msgspec.Struct, frozen=True):
     """One entry of the timeline, in seconds from the beginning of the run.
 
-    `kind` is `injected`, `symptom`, `detected`, `degraded`, `recovered`, `violation` or `calm`.
+    `kind` is `injected`, `symptom`, `detected`, `degraded`, `failover`, `recovered`, `violation` or `calm`.
     """
 
     kind: str
@@ -110,6 +112,17 @@ class DrillReport(msgspec.Struct, frozen=True):
     replay: str = ""
     facts: dict[str, object] = {}
     """What a drill of a scenario's own found besides, by name."""
+    date: str = ""
+    """When the drill began by the wall clock, as `2026-03-01T02:15:00Z`.  It is empty until `dated` sets it."""
+
+    def dated(self, begun: datetime) -> DrillReport:
+        """Return a copy with this `date`.  The caller supplies it, because judging a record never reads the wall clock."""
+        return msgspec.structs.replace(self, date=begun.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))
+
+    @property
+    def timeline(self) -> tuple[Moment, ...]:
+        """The moments to show.  If the degraded mode is the failover, it appears once, as the failover."""
+        return tuple(moment for moment in self.moments if moment.kind != "degraded" or moment.time != self.at("failover"))
 
     def at(self, kind: str) -> float | None:
         """When something of the timeline was, None if it never was."""
@@ -124,6 +137,11 @@ class DrillReport(msgspec.Struct, frozen=True):
     def to_detect(self) -> float | None:
         """Seconds until the system said that something was wrong."""
         return self.since_injection("detected")
+
+    @property
+    def to_failover(self) -> float | None:
+        """Seconds until another host took over the first role from a struck one; None if none did."""
+        return self.since_injection("failover")
 
     @property
     def to_recover(self) -> float | None:

@@ -19,6 +19,12 @@ from .drill_text import COUNTS
 
 __all__ = ["drill_journal"]
 
+CHAOSLIB_VERSION = "1.44.0"
+"""The release of chaostoolkit-lib whose journal format this is.  `chaos report` parses it as SemVer to choose its template."""
+
+STATUS = {Status.VALID: "completed", Status.INVALID: "failed", Status.UNKNOWN: "aborted"}
+"""The format has no status for an undecided drill, and `completed` would read as a pass."""
+
 BEFORE = 2
 """So many checks, the first ones, are about the time before the failure and the failure itself; only the first of them is a probe."""
 
@@ -30,8 +36,8 @@ def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
     recovered = report.at("recovered")
     calm = report.at("calm")
     steady, strikes, *after = report.checks
-    met = all(check.status is Status.VALID for check in after)
-    failed = any(check.status is Status.INVALID for check in report.checks)
+    met = injected is not None and all(check.status is Status.VALID for check in after)
+    struck = injected if injected is not None else report.ended  # `chaos report` needs dates even for a failure that never struck.
     action = _activity("action", report.fault, report)
     end = _activity("action", f"end of {report.fault}", report)
     hypothesis = {
@@ -39,7 +45,7 @@ def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
         "probes": [{**_activity("probe", check.name, report), "tolerance": True} for check in (steady, *after)],
     }
     return {
-        "chaoslib-version": f"killpoint {report.versions.get('killpoint', '')}".strip(),
+        "chaoslib-version": CHAOSLIB_VERSION,
         "platform": "operating-system processes" if report.real else "simulation",
         "node": " ".join(report.hosts),
         "experiment": {
@@ -52,14 +58,14 @@ def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
             "rollbacks": [end],
         },
         "start": begun.isoformat(),
-        "status": "interrupted" if calm is None else "failed" if failed else "completed",
+        "status": "interrupted" if calm is None else STATUS[report.status],
         "deviated": steady.status is Status.VALID and any(check.status is Status.INVALID for check in after),
         "steady_states": {
-            "before": _state([steady], report, begun, 0.0, injected if injected is not None else report.ended),
+            "before": _state([steady], report, begun, 0.0, struck),
             "after": _state(after, report, begun, recovered if recovered is not None else report.ended, report.ended, met=met),
             "during": [],
         },
-        "run": [_ran(action, strikes, begun, injected, injected)],
+        "run": [_ran(action, strikes, begun, struck, struck)],
         "rollbacks": [] if calm is None else [_ran(end, None, begun, calm, calm)],
         "end": _moment(begun, report.ended),
         "duration": round(report.ended, 6),
@@ -74,6 +80,7 @@ def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
             "time": "real" if report.real else "virtual",
             "timeline": msgspec.to_builtins(report.moments),
             "time_to_detect": report.to_detect,
+            "time_to_failover": report.to_failover,
             "time_to_recover": report.to_recover,
             "counts": {name: getattr(report.counts, name) for name in COUNTS},
             "lost": report.gone,
@@ -101,16 +108,16 @@ def _state(
     return {"steady_state_met": all(bool(probe["tolerance_met"]) for probe in probes) if met is None else met, "probes": probes}
 
 
-def _ran(activity: dict[str, object], check: Check | None, begun: datetime, start: float | None, end: float | None) -> dict[str, object]:
+def _ran(activity: dict[str, object], check: Check | None, begun: datetime, start: float, end: float) -> dict[str, object]:
     return {
         "activity": activity,
         "output": None if check is None else check.said,
         "status": "succeeded" if check is None or check.status is not Status.UNKNOWN else "failed",
         "start": _moment(begun, start),
         "end": _moment(begun, end),
-        "duration": 0.0 if start is None or end is None else round(end - start, 6),
+        "duration": round(end - start, 6),
     }
 
 
-def _moment(begun: datetime, seconds: float | None) -> str | None:
-    return None if seconds is None else (begun + timedelta(seconds=seconds)).isoformat()
+def _moment(begun: datetime, seconds: float) -> str:
+    return (begun + timedelta(seconds=seconds)).isoformat()

@@ -71,12 +71,14 @@ def _lines(lines: Iterable[str]) -> str:
 def _head(report: DrillReport) -> str:
     mutant = f" with the planted bug {report.mutant}" if report.mutant else ""
     reason = f'<p class="reason">{safe(clean(report.reason, 1000))}</p>' if report.reason else ""
-    tiles = [("detected after", took(report.to_detect)), ("recovered after", took(report.to_recover))]
+    failover = [] if report.to_failover is None else [("failover after", took(report.to_failover))]
+    tiles = [("detected after", took(report.to_detect)), *failover, ("recovered after", took(report.to_recover))]
+    date = f", {safe(clean(report.date))}" if report.date else ""
     tiles += [(name, count_text(report.counts, name)) for name in ("acknowledged", "lost", "duplicated", "stale", "pending")]
     shown = "".join(f"<div><dt>{name}</dt><dd>{safe(text)}</dd></div>" for name, text in tiles)
     return (
         f'<header><h1><span class="badge {report.status.value}">{report.verdict}</span> {safe(clean(report.drill, 200))}'
-        f"<small> {safe(clean(report.scenario, 300))}{safe(clean(mutant, 200))}, seed {report.seed}</small></h1>"
+        f"<small> {safe(clean(report.scenario, 300))}{safe(clean(mutant, 200))}, seed {report.seed}{date}</small></h1>"
         f'<p>{safe(clean(report.about, 1000))}</p>{reason}<dl class="tiles">{shown}</dl></header>'
     )
 
@@ -102,7 +104,7 @@ def _pairs(pairs: Iterable[tuple[str, str]]) -> str:
 def _timeline(report: DrillReport) -> str:
     injected = report.at("injected")
     rows = []
-    for number, moment in enumerate(report.moments, 1):
+    for number, moment in enumerate(report.timeline, 1):
         since = "" if injected is None else f"{moment.time - injected:+.3f} s"
         rows.append(
             f'<tr><td><span class="number {moment.kind}">{number}</span></td><td>{moment.time:.3f} s</td><td>{since}</td>'
@@ -142,7 +144,7 @@ def _around(report: DrillReport, whole: tuple[float, float]) -> tuple[float, flo
     injected = report.at("injected")
     if injected is None:
         return None
-    later = [moment.time for moment in report.moments if moment.kind in ("symptom", "detected", "degraded", "recovered")]
+    later = [moment.time for moment in report.moments if moment.kind in ("symptom", "detected", "degraded", "failover", "recovered")]
     length = max(max(later, default=injected) - injected, 0.05)
     begin, end = max(injected - 0.3 * length, whole[0]), min(injected + 1.3 * length, whole[1])
     return (begin, end) if end - begin < 0.7 * (whole[1] - whole[0]) else None
@@ -170,7 +172,7 @@ class _Picture:
     def _marks(self) -> Iterator[tuple[int, Moment, float, int]]:
         """Each moment in sight with its number, its place, and its row: marks do not cover each other."""
         rows: list[float] = []
-        for number, moment in enumerate(self.report.moments, 1):
+        for number, moment in enumerate(self.report.timeline, 1):
             if not self.begin <= moment.time <= self.end:
                 continue
             x = self._x(moment.time)

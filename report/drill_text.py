@@ -30,6 +30,7 @@ KINDS = {
     "symptom": "first symptom",
     "detected": "detected",
     "degraded": "degraded mode",
+    "failover": "failover",
     "recovered": "recovered",
     "violation": "violation",
     "calm": "end of faults",
@@ -60,6 +61,7 @@ def _clock(report: DrillReport) -> str:
 def identity(report: DrillReport) -> list[tuple[str, str]]:
     """What was drilled, and with what."""
     return [
+        *([("date", report.date)] if report.date else []),
         ("scenario", f"{report.scenario}{f' with the planted bug {report.mutant}' if report.mutant else ''}"),
         ("system", f"{counted(len(report.hosts), 'host')} ({' '.join(report.hosts)}), {counted(report.clients, 'client')}"),
         ("run", f"{'operating-system processes' if report.real else 'simulated'}, {report.ended:.1f} s of {_clock(report)}"),
@@ -80,12 +82,13 @@ def lost_text(report: DrillReport) -> str:
 def drill_lines(report: DrillReport) -> list[str]:
     """The report for a terminal."""
     lines = [f"{report.drill} {report.verdict}: {report.scenario}{f' with {report.mutant}' if report.mutant else ''}, seed {report.seed}"]
-    lines += indented([report.about] if report.about else [])
+    lines += indented([*([f"Date: {report.date}"] if report.date else []), *([report.about] if report.about else [])])
     lines += ["", f"Timeline ({_clock(report)}):"]
     injected = report.at("injected")
-    rows = [(f"{moment.time:.3f} s", _since(moment.time, injected), KINDS[moment.kind], moment.text) for moment in report.moments]
+    rows = [(f"{moment.time:.3f} s", _since(moment.time, injected), KINDS[moment.kind], moment.text) for moment in report.timeline]
     lines += indented(columns(rows))
-    lines += ["", f"Time to detect {took(report.to_detect)}, to recover {took(report.to_recover)}."]
+    failover = "" if report.to_failover is None else f", to failover {took(report.to_failover)}"
+    lines += ["", f"Time to detect {took(report.to_detect)}{failover}, to recover {took(report.to_recover)}."]
     lines += ["Calls: " + ", ".join(f"{name} {count_text(report.counts, name)}" for name in COUNTS) + "."]
     lines += [f"Lost: {lost_text(report)}.", "", "Checks:"]
     lines += indented(columns([(_MARKS[check.status.value], check.name, check.said) for check in report.checks]))
@@ -99,14 +102,14 @@ def _since(time: float, injected: float | None) -> str:
 
 
 def table_rows(reports: Iterable[tuple[str, str, DrillReport | None, str]]) -> list[tuple[str, ...]]:
-    """The table of several drills: name, verdict, time to detect and to recover, what was lost, why it did not pass."""
-    rows: list[tuple[str, ...]] = [("drill", "verdict", "detected", "recovered", "lost", "")]
+    """The table of several drills: name, verdict, time to detect, to failover and to recover, what was lost, why it did not pass."""
+    rows: list[tuple[str, ...]] = [("drill", "verdict", "detected", "failover", "recovered", "lost", "")]
     for name, verdict, report, reason in reports:
         if report is None:
-            rows.append((name, verdict, "-", "-", "-", reason))
+            rows.append((name, verdict, "-", "-", "-", "-", reason))
         else:
             lost = count_text(report.counts, "lost")
-            rows.append((name, verdict, took(report.to_detect), took(report.to_recover), lost, reason))
+            rows.append((name, verdict, took(report.to_detect), took(report.to_failover), took(report.to_recover), lost, reason))
     return rows
 
 
@@ -158,9 +161,10 @@ def drill_markdown(report: DrillReport) -> str:
     lines += [f"Meanwhile: {_plain(report.expected)}.", "", "## Injected", "", _code(report.fault), ""]
     lines += [f"It struck {_plain(' '.join(report.struck))}.", ""] if report.struck else []
     lines += ["## Timeline", "", f"Seconds of {_clock(report)}.", ""]
-    rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _plain(one.text)) for one in report.moments]
+    rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _plain(one.text)) for one in report.timeline]
     lines += _table(("time", "since the failure", "", ""), rows)
-    lines += [f"Time to detect: {took(report.to_detect)}. Time to recover: {took(report.to_recover)}.", ""]
+    failover = "" if report.to_failover is None else f" Time to failover: {took(report.to_failover)}."
+    lines += [f"Time to detect: {took(report.to_detect)}.{failover} Time to recover: {took(report.to_recover)}.", ""]
     lines += ["## Calls", "", *_table(COUNTS, [[count_text(report.counts, name) for name in COUNTS]])]
     lines += [f"What was lost: {_plain(lost_text(report))}.", ""]
     lines += ["## Checks", ""]
@@ -178,4 +182,6 @@ def summary_markdown(title: str, reports: Sequence[tuple[str, str, DrillReport |
     """The table of several drills as a page, with links to theirs."""
     head, *rows = table_rows(reports)
     cells = [[f"[{_plain(row[0])}]({pages[row[0]]})" if row[0] in pages else _plain(row[0]), *map(_plain, row[1:])] for row in rows]
-    return "\n".join([f"# Drills of {_plain(title)}", "", *_table(head, cells), *_block([command])]).rstrip() + "\n"
+    date = min((report.date for _, _, report, _ in reports if report is not None and report.date), default="")
+    lines = [f"# Drills of {_plain(title)}", "", *([f"Date: {date}", ""] if date else []), *_table(head, cells), *_block([command])]
+    return "\n".join(lines).rstrip() + "\n"

@@ -45,7 +45,8 @@ class Drill(msgspec.Struct, frozen=True):
     `load` names the operations that clients call, all that the scenario draws if there are none.  `then` are further calls and faults,
     `at` seconds after the failure, the calls by clients of their own.  `checks` are questions besides, by what must hold; `facts` adds
     what the report should tell.  `about` is one sentence for the report.  `variant` names a subclass of the scenario,
-    `package.module:Class`, on which the drill runs instead: for operations that only drills need.
+    `package.module:Class`, on which the drill runs instead: for operations that only drills need.  With `killpoint`, the fault
+    waits until its target reaches `host.killpoint` of that name.
     """
 
     name: str
@@ -60,6 +61,7 @@ class Drill(msgspec.Struct, frozen=True):
     variant: str = ""
     checks: Mapping[str, Question] = {}
     facts: Callable[[Record], Mapping[str, object]] | None = None
+    killpoint: str = ""
 
     def __post_init__(self) -> None:
         """Refuses what would only fail in the middle of a run.
@@ -74,6 +76,7 @@ class Drill(msgspec.Struct, frozen=True):
             (self.recovery is not None and not isinstance(self.recovery, Sign), "`recovery` is made by observes() or ends()"),
             (not 0 < self.within < float("inf"), f"`within` is a number of seconds, and not {self.within!r}"),
             (isinstance(self.load, str), f"`load` is a tuple of operations: ({self.load!r},)"),
+            (bool(self.killpoint) and not getattr(self.fault, "target", ""), "`killpoint` needs a fault with a target that can reach it"),
         ]
         for is_wrong, said in wrong:
             if is_wrong:

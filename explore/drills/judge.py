@@ -128,6 +128,7 @@ class _Judgement:
                 ("symptom", self._symptom()),
                 ("detected", self._detected()),
                 ("degraded", self.degraded),
+                ("failover", self._failover()),
                 ("recovered", self.recovered),
             ):
                 if seen is not None:
@@ -179,6 +180,24 @@ class _Judgement:
                 return Sighting(event.index, event.time, f"{event.host} says {' '.join(changed)}")
             known.update(event.values)
         return self.degraded if isinstance(self.drill.sign, Observes) else None  # what a client saw, the system need not know
+
+    def _failover(self) -> Sighting | None:
+        """Return the moment at which a host that was not struck took over the first role from one that was, or None."""
+        if not self.kind.roles:
+            return None
+        role = self.kind.roles[0]
+        holders: dict[str, None] = {}  # The hosts that held the role when the failure struck.
+        for event in self.record.history:
+            if not isinstance(event, Observe) or event.host not in self.system or "role" not in event.values:
+                continue
+            holds = event.values["role"] == role
+            if event.index <= self.scene.since:
+                holders.pop(event.host, None)
+                holders.update({event.host: None} if holds else {})
+            elif holds and event.host not in holders and event.host not in self.scene.struck:
+                old = [host for host in holders if host in self.scene.struck]
+                return Sighting(event.index, event.time, f"{event.host} takes over as {role} from {' '.join(old)}") if old else None
+        return None
 
     def _recovered(self) -> Sighting | None:
         """All calls that were under way have ended, a later one is acknowledged, and what the drill asks for is seen."""

@@ -160,8 +160,17 @@ def _given(times: Sequence[tuple[float, OperationSpec]], random: Random) -> tupl
 
 
 def _boundary(drill: Drill, scenario: type[Scenario], schedule: Schedule, injected: float) -> Boundary | None:
-    """The send at which the holder of a role is struck; None for what aims at no role, and strikes at its time."""
+    """Return the drill's kill point, or the send at which the holder of a role is struck.  None means that the fault strikes at its time.
+
+    Raises:
+        DrillError: The scenario lists its kill points, and the drill's is not among them.
+    """
     target = str(getattr(drill.fault, "target", ""))
+    if drill.killpoint:
+        if scenario.killpoints and drill.killpoint not in scenario.killpoints:
+            names = ", ".join(scenario.killpoints)
+            raise DrillError(f"the drill {drill.name!r} waits for the kill point {drill.killpoint!r}; {scenario.label()} has {names}")
+        return Boundary(target, drill.killpoint)
     if target not in scenario.roles:
         return None
     session = Session.under(schedule, scenario, trace=True, judge=False)

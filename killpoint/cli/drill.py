@@ -102,7 +102,7 @@ class _Drills:
                 stop=self.interrupt,
             )
             for ended in steps:
-                self.ended.append(self._kept(ended))
+                self.ended.append(self._kept(self._add_date(ended)))
         if len(self.drills) == 1 and self.ended and self.ended[0].error is not None and is_bad_input(self.ended[0].error):
             raise self.ended[0].error  # as any other command's
         if options.report is not None and len(self.ended) > 1:
@@ -153,6 +153,9 @@ class _Drills:
         return shlex.join(words)
 
     # -- telling ----------------------------------------------------------------------------------
+
+    def _add_date(self, ended: Ended) -> Ended:
+        return ended if ended.report is None else msgspec.structs.replace(ended, report=ended.report.dated(self.begun[ended.drill.name]))
 
     def _kept(self, ended: Ended) -> Ended:
         """Write the report of a drill at once, so that an interrupted command leaves those of its first drills."""
@@ -258,7 +261,8 @@ def _document(ended: Ended) -> dict[str, object]:
     plain = msgspec.to_builtins(report, enc_hook=repr)
     for name in ("lanes", "calls", "first_role", "status"):
         del plain[name]
-    return {**found, **plain, "verdict": report.verdict, "time_to_detect": report.to_detect, "time_to_recover": report.to_recover}
+    times = {"time_to_detect": report.to_detect, "time_to_failover": report.to_failover, "time_to_recover": report.to_recover}
+    return {**found, **plain, "verdict": report.verdict, **times}
 
 
 def _file_name(name: str) -> str:

@@ -7,6 +7,7 @@ checkpoint; `ChaosMatrix` goes through eight failures.  All take `real=DIR` to u
 from .key_compromise import KEY_COMPROMISE, KeyCompromiseResult, KeyCompromiseRunbook
 from .matrix import ROWS, ChaosMatrix, MatrixResult, RowResult
 from .node_crash import NODE_CRASH, NodeCrashDrill, NodeCrashResult
+from .partial_issuance import PARTIAL_ISSUANCE
 from .partition import PARTITION, PartitionDrill, PartitionResult
 from .phases import DrillResult
 from .restore import RestoreResult, RestoreValidator
@@ -28,5 +29,5 @@ __all__ = [
     "RowResult",
 ]
 
-DRILLS = (NODE_CRASH, PARTITION, KEY_COMPROMISE, *ROWS)
+DRILLS = (NODE_CRASH, PARTITION, KEY_COMPROMISE, PARTIAL_ISSUANCE, *ROWS)
 """All that `killpoint drill` runs; the first two replace those that every scenario with roles has."""

@@ -16,7 +16,7 @@ from ..document import DocumentVerdict
 from .failures import ToldAgain
 from .looks import last_answer
 from .phases import DrillResult, PhasedDrill
-from .scenario import REFERENCE, DrilledCivicTrust
+from .scenario import LOAD, REFERENCE, DrilledCivicTrust
 from .signs import Accepted, Revoked
 
 __all__ = ["KEY_COMPROMISE", "KeyCompromiseResult", "KeyCompromiseRunbook"]
@@ -100,6 +100,7 @@ def key_compromise(issuer: str, noticed: float = NOTICED, *, interrupted: bool =
         sign=Revoked(issuer),
         recovery=Accepted(f"{issuer}-2"),
         then=tuple(then),
+        load=LOAD,
         about=f"The key of {issuer} is stolen and used; it is noticed after {noticed:g} s, and the operator follows the runbook.",
         checks={
             "the stolen key signs nothing behind its revocation": _refused_after(issuer),

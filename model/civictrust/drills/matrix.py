@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
@@ -16,7 +17,7 @@ from ....sim.record import Record
 from ....sim.schedule import Call, Inject
 from .failures import MalformedInput
 from .running import runner
-from .scenario import GARBAGE, REFERENCE, DrilledCivicTrust
+from .scenario import GARBAGE, LOAD, REFERENCE, DrilledCivicTrust
 from .signs import Accepted, Anchoring, Revoked
 
 __all__ = ["CATEGORIES", "ROWS", "ChaosMatrix", "MatrixResult", "RowResult"]
@@ -55,6 +56,7 @@ ROWS = (
         Kill(target="leader", duration=3.0),
         expected="leader failover",
         sign=observes("others", role="leader"),
+        load=LOAD,
         about="The leader is killed.  Ends when there is a new one.",
     ),
     Drill(
@@ -63,6 +65,7 @@ ROWS = (
         expected="the minority halts",
         sign=observes("struck", mode="minority"),
         recovery=observes("struck", mode="normal"),
+        load=LOAD,
         about="A minority with the leader is cut off.  Ends when it rejoins.",
     ),
     Drill(
@@ -71,6 +74,7 @@ ROWS = (
         expected="the key is revoked",
         sign=Revoked("registry"),
         recovery=Accepted("registry-2"),
+        load=LOAD,
         about="A key is stolen and used, and noticed after 1 s.  Ends when its issuer signs with a new one.",
     ),
     Drill(
@@ -80,6 +84,7 @@ ROWS = (
         sign=Anchoring(waiting=True),
         recovery=Anchoring(waiting=False),
         then=_looks(0.5, 1.0, 2.0, 2.8, 4.0, 5.0, 5.5, 5.9, 6.5, 6.9),
+        load=LOAD,
         about="The transparency log is down.  Ends when it is back.",
         variant=REFERENCE,
     ),
@@ -89,6 +94,7 @@ ROWS = (
         expected="grace mode",
         sign=observes("struck", mode="grace"),
         recovery=observes("struck", mode="normal"),
+        load=LOAD,
         about="The leader's clock is 10 minutes ahead.  Ends when clocks agree.",
     ),
     Drill(
@@ -98,6 +104,7 @@ ROWS = (
         sign=observes("struck", mode="read-only"),
         recovery=observes("struck", mode="normal"),
         then=(Inject(0.1, Kill(target="n1", duration=0.1)),),
+        load=LOAD,
         about="A write-ahead log is damaged, which shows when its node starts again.  Ends when it has been restored.",
     ),
     Drill(
@@ -106,6 +113,7 @@ ROWS = (
         expected="new requests are refused",
         sign=observes("struck", mode="overloaded"),
         recovery=observes("struck", mode="normal"),
+        load=LOAD,
         about="The leader's memory is limited.  Ends when memory is free.",
     ),
     Drill(
@@ -114,6 +122,7 @@ ROWS = (
         expected="a clean error",
         sign=ends("malformed", "fail", "refused: "),
         then=tuple(Call(0.1 * (number + 1), "", "malformed", {"number": number}) for number in range(len(GARBAGE))),
+        load=LOAD,
         about="Garbage comes instead of documents and requests.",
         checks={"all of it is refused": refused},
         variant=REFERENCE,
@@ -188,10 +197,12 @@ class ChaosMatrix:
             real=self._real is not None,
             stop=stop,
         )
+        begun = datetime.now(UTC)
         for ended in steps:
             results[ended.drill.name] = self._row(ended)
             if ended.report is not None:
-                self.reports[ended.drill.name] = ended.report
+                self.reports[ended.drill.name] = ended.report.dated(begun)
+            begun = datetime.now(UTC)
         passed = sum(row.passed for row in results.values())
         return MatrixResult(len(results), passed, len(results) - passed, results)
 

@@ -9,11 +9,12 @@ import msgspec
 from ....explore.drills import Drill, node_crash
 from .looks import documents_of, leaders, unfinished
 from .phases import DrillResult, PhasedDrill
+from .scenario import LOAD
 
 __all__ = ["NODE_CRASH", "NodeCrashDrill", "NodeCrashResult"]
 
 NODE_CRASH = msgspec.structs.replace(
-    node_crash("leader"), checks={"every document is committed or aborted on every node": unfinished}
+    node_crash("leader"), load=LOAD, checks={"every document is committed or aborted on every node": unfinished}
 )
 
 

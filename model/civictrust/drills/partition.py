@@ -14,7 +14,7 @@ from ....sim.record import Record
 from ....sim.schedule import Call
 from .looks import agreed_since, contradictions, unfinished
 from .phases import DrillResult, PhasedDrill
-from .scenario import REFERENCE
+from .scenario import LOAD, REFERENCE
 from .signs import Answers, polled
 
 __all__ = ["PARTITION", "PartitionDrill", "PartitionResult"]
@@ -81,6 +81,7 @@ def partition(seconds: float = APART) -> Drill:
         expected=f"the minority answers {MINORITY}",
         sign=Answers(MINORITY),
         then=tuple(Call(at, "", "poll", {"number": number}) for number, at in enumerate(moments, 1)),
+        load=LOAD,
         about=f"The network splits the cluster for {seconds:g} s, with the leader in the minority.  Both sides are asked to issue.",
         checks={
             "the minority halts": halted,

@@ -7,6 +7,7 @@ judges the run.  So a drill is the same simulated and on real processes, and the
 from __future__ import annotations
 
 import shlex
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Self
 
@@ -84,6 +85,7 @@ class PhasedDrill:
             mutant=self.mutant,
             reference=REFERENCE,
         )
+        begun = datetime.now(UTC)
         record = runner(self.real)(drill, schedule)
-        report = judged(drill, record, DrilledCivicTrust, command=self._command(timeout), real=self.real is not None)
+        report = judged(drill, record, DrilledCivicTrust, command=self._command(timeout), real=self.real is not None).dated(begun)
         return record, report, schedule

@@ -20,9 +20,12 @@ from ..ledger import Ledger
 from ..outsiders import ask_cluster
 from ..scenario import CivicTrust
 
-__all__ = ["GARBAGE", "REFERENCE", "DrilledCivicTrust"]
+__all__ = ["GARBAGE", "LOAD", "REFERENCE", "DrilledCivicTrust"]
 
 REFERENCE = f"{__name__}:DrilledCivicTrust"
+
+LOAD = ("issue", "lookup", "audit")
+"""The operations that drills call.  The others change keys or are refused on purpose, which would read as symptoms of the failure."""
 
 ATTEMPT = 0.5
 """Seconds that a node gets to answer; one that is cut off must do so at once."""
