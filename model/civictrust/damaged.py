@@ -17,7 +17,7 @@ from .archive import Archive
 from .health import Mode, wall_clock
 from .store import ContentStore
 
-__all__ = ["DamagedNode", "is_joining"]
+__all__ = ["DamagedNode", "is_joining", "strip_advice"]
 
 MARK = "joining"
 """The file that says that this node waits to be added to the cluster, should its log be empty."""
@@ -33,13 +33,20 @@ async def is_joining(host: Host) -> bool:
     return await host.disk.exists(MARK)
 
 
+def strip_advice(damage: str) -> str:
+    """Remove the write-ahead log's advice from its error message.
+
+    A node repairs itself.  If it were started from a copy or an empty folder instead, it would have forgotten its votes.
+    """
+    return damage.partition(ADVICE)[0].rstrip(";: ")
+
+
 class DamagedNode:
     """The program of a node with a damaged log.  `damage` says what is wrong, as a sentence."""
 
     def __init__(self, host: Host, damage: str, store: ContentStore) -> None:
         self._host = host
-        # The log's own advice is wrong for a node: one that starts from a copy or an empty folder has forgotten its votes.
-        self._damage = damage.partition(ADVICE)[0].rstrip(";: ")
+        self._damage = strip_advice(damage)
         self._archive = Archive(host, store)
 
     async def until_replaced(self) -> None:

@@ -41,7 +41,7 @@ from ..wal import WalCorruptionError
 from .administration import Administration
 from .anchoring import Anchoring
 from .archive import Archive
-from .damaged import DamagedNode, is_joining
+from .damaged import DamagedNode, is_joining, strip_advice
 from .disk_errors import disk_trouble, wait_for_disk
 from .document import Document, Signed, digest_of, issue_document, parse_signed
 from .health import Health, RefusedError, wall_clock
@@ -115,7 +115,7 @@ class CivicTrustNode:
             WalCorruptionError: the log on disk cannot be believed, or lacks what it had.
         """
         lost = await self.intents.recover()
-        for damage in (*await self.store.clean(), *([lost] if lost else [])):
+        for damage in (*await self.store.clean(), *([(lost[0], strip_advice(lost[1]))] if lost else [])):
             self.host.observe(damaged=damage)
         await self.raft.recover()
         self.host.observe(state_hash=self.ledger.state_hash)
@@ -324,6 +324,8 @@ class CivicTrustNode:
     def status(self) -> tuple[tuple[str, Value], ...]:
         """What this node knows of itself."""
         core = self.raft.core
+        waiting = self.ledger.unanchored() if self.anchoring is not None else ()
+        oldest = self.ledger.entry(waiting[0]) if waiting else None
         return (
             ("name", self.host.name),
             ("role", core.role.value),
@@ -339,7 +341,8 @@ class CivicTrustNode:
             ("documents", len(self.ledger.entries)),
             ("pending", len(self.intents.open)),
             ("absent", len(self.archive.absent)),
-            ("anchoring", len(self.ledger.unanchored()) if self.anchoring is not None else 0),
+            ("anchoring", len(waiting)),
+            ("anchoring_seconds", 0.0 if oldest is None else round(self.time() - oldest.time, 3)),
             ("anchoring_failed", self.ledger.count_anchoring_failures()),
             ("anchored_ends", self.ledger.anchored_ends()),
             ("commands_version", COMMANDS_VERSION),

@@ -67,6 +67,16 @@ def test_what_a_user_types_has_one_canonical_text(typed: bytes) -> None:
     assert canonical_text(typed) == '{"a":"é","b":1}'
 
 
+@pytest.mark.parametrize("number", ["1234567890123456.78", "0.123456789012345678", "9007199254740990.5", "1e-400", "1e-" + "9" * 30])
+def test_a_number_whose_value_would_change_is_refused(number: str) -> None:
+    with pytest.raises(ValueError, match=r"which would be signed as .*; write it as a string"):
+        canonical_text(b'{"a": [%b]}' % number.encode())
+
+
+def test_a_number_whose_value_is_kept_is_accepted() -> None:
+    assert canonical_text(b'{"a": [0.1, 19.90, 1E2, 0.30000000000000004]}') == '{"a":[0.1,19.9,100,0.30000000000000004]}'
+
+
 def test_brackets_in_text_are_no_nesting_and_the_greatest_number_is_kept() -> None:
     assert canonical_text(b'{"a": "' + b"[" * 1000 + b'\\"{"}').startswith('{"a":"[[[')
     assert canonical_text(b'{"a": [-9007199254740991, 1e-7]}') == '{"a":[-9007199254740991,1e-7]}'

@@ -94,7 +94,34 @@ def test_a_key_that_follows_a_revoked_one_begins_where_that_ended() -> None:
     assert log.periods() == [("registry", 0, 2, "revoked"), ("second", 2, None, "active")]
 
 
-def test_the_previous_key_takes_over_again_when_its_successor_is_revoked() -> None:
+def test_the_previous_key_stays_in_its_overlap_when_its_successor_is_revoked() -> None:
+    log = Log()
+    log.rotate("second", overlap=60.0, at=100.0)
+    assert (log.ledger.needs_version_2("second"), log.ledger.needs_version_2("registry")) == (True, False)
+    log.tell("revoke/2", "second")
+    log.ledger = Ledger.load(KEYS.public, log.ledger.snapshot())
+    assert (log.ledger.active_key("registry"), log.periods()[0][3]) == (None, "overlap")
+    assert log.issue("registry", at=160.0) == ("rejected", "the key of registry has ended")
+
+
+def test_replacing_a_key_ends_its_predecessor() -> None:
+    log = Log()
+    log.rotate("second", overlap=60.0, at=100.0)
+    assert log.tell("replace/2", "second", 90.0, "third", public_of(secret("third")), b"", 101.0) == ("replaced", 2)
+    assert [status for *_, status in log.periods()] == ["ended", "revoked", "active"]
+
+
+def test_a_version_1_revocation_that_was_overtaken_resumes_no_key() -> None:
+    log = Log()
+    assert not log.ledger.needs_version_2("registry")
+    log.rotate("second", overlap=60.0, at=100.0)
+    log.rotate("third", overlap=60.0, at=101.0)
+    log.tell("revoke/2", "third")
+    log.tell("revoke", "registry")
+    assert log.ledger.active_key("registry") is None
+
+
+def test_a_version_1_revocation_in_an_old_log_makes_the_previous_key_active_again() -> None:
     log = Log()
     log.rotate("second", overlap=60.0, at=100.0)
     log.tell("revoke", "second")

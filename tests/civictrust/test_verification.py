@@ -161,6 +161,24 @@ def test_a_later_bundle_tells_of_a_revocation_that_an_earlier_one_could_not_know
     assert [found.verdict for found in verify_bundles([*early, b"garbage", late], TRUST)] == ["VALID", "SUSPECT", "INVALID_PROOF", "VALID"]
 
 
+def test_a_revocation_after_a_restore_counts_though_an_older_bundle_has_a_higher_index(cluster: Cluster) -> None:
+    checkpoint = cluster.ledger.snapshot()
+    for time in range(200, 205):
+        cluster.tell("clock", time)
+    before = cluster.bundle(cluster.documents["d4"])
+    cluster.ledger = Ledger.load(KEYS.public, checkpoint)
+    cluster.tell("revoke", "registry", 103.5)
+    after = cluster.bundle(cluster.documents["d4"])
+    assert [found.verdict for found in verify_bundles([before, after], TRUST)] == ["SUSPECT", "SUSPECT"]
+
+
+def test_only_the_registrar_can_vouch_for_a_later_issuer(cluster: Cluster) -> None:
+    cluster.tell("register", "port-2", "port", public_of(SECOND), KEYS.seal("port-2", SECOND), 200.0)
+    bundle = cluster.bundle(cluster.issue("ship", at=201.0, issuer="port"))
+    assert verify_bundle(bundle, TRUST).verdict is DocumentVerdict.VALID
+    assert verify_bundle(bundle, msgspec.structs.replace(TRUST, registrar=public_of(THIEF))).failed == "issuer"
+
+
 def test_somebody_elses_cluster_is_not_trusted(cluster: Cluster) -> None:
     good = cluster.bundle(cluster.documents["d1"])
     others = KeyRing(("registry",), "another passphrase")

@@ -12,7 +12,7 @@ from clusters import RealCluster, cluster
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
     """Three nodes and a log.  Tests that revoke keys have an issuer of their own."""
     folder = tmp_path_factory.mktemp("civictrust") / "cluster"
-    with cluster(folder, "--issuers", "registry,court,notary,mint,bailiff", network=True) as made:
+    with cluster(folder, "--issuers", "registry,court,notary,mint,bailiff,clerk,port,herald", network=True) as made:
         yield made
 
 

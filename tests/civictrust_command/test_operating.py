@@ -26,6 +26,7 @@ def test_a_node_with_a_damaged_log_says_so_and_is_replaced(running):
     log.write_bytes(data)
     running.start("n3")
     assert "mode=read-only" in running.output("n3")
+    assert "from a copy" not in running.output("n3")  # The runbook forbids that, and status prints the same sentence.
     running.until_well()
     assert running.run("state-hash").code == 0
 
@@ -44,6 +45,7 @@ def test_the_leader_leaves_and_joins_again(running):
     others = [name for name in ("n1", "n2", "n3") if name != leader]
     assert running.run("members", "remove", leader, "--json").json["members"] == others
     assert running.run("members", "list").output.split() == others
+    assert f"{leader} runs, but is not a member" in running.status()["problems"]
     assert running.run("members", "add", leader).code == 0
     running.until_well()
     assert running.run("state-hash").code == 0

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
 from argparse import Namespace
@@ -27,7 +28,7 @@ from killpoint.model.civictrust.store import ContentStore
 from killpoint.real.disk import RealDisk
 
 RUNBOOK = Path(__file__).parents[2] / "docs" / "recovery-runbook.txt"
-CASES = ("CRASH", "PARTITION", "KEY COMPROMISE")
+CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE")
 PAGE = 66
 """Lines of a printed page."""
 
@@ -66,10 +67,16 @@ class Operator:
         """Words in capitals replaced by what they stand for here."""
         return re.sub(r"\b[A-Z]{3,}\b", lambda word: self.words.get(word[0], word[0]), text)
 
+    def _for_each_node(self, case: str) -> Iterator[tuple[str, str]]:
+        """Yield the steps.  One that mentions NODE comes once for each name in that word."""
+        for command, shown in steps(case):
+            for node in self.words["NODE"].split() if "NODE" in command + shown else ("",):
+                yield command.replace("NODE", node), shown.replace("NODE", node)
+
     def follow(self, case: str, **instructions: Callable[[], None]) -> None:
         """Do everything on a case's page."""
         followed = []
-        for command, shown in steps(case):
+        for command, shown in self._for_each_node(case):
             if command:
                 done = subprocess.run(
                     ["/bin/sh", "-c", self.filled(command)],
@@ -176,10 +183,48 @@ def test_partition(running, tmp_path):
 
 
 def test_key_compromise(running, tmp_path):
+    issue(running, "forged with the older key", "mint")
+    assert running.run("keys", "rotate", "mint").code == 0
     issue(running, "wanted", "mint")
     issue(running, "forged", "mint")
-    Operator(running, tmp_path, KEY="mint", ISSUER="mint", TIME="1h").follow("KEY COMPROMISE")
-    found = verdicts(running, "mint")
-    assert found == {"wanted": "SUSPECT", "forged": "SUSPECT"}
+    words = {"KEY": "mint-2", "OLDER": "mint", "ISSUER": "mint", "TIME": "1h", "FILE": str(tmp_path / "checkpoint")}
+    Operator(running, tmp_path, **words).follow("KEY COMPROMISE")
+    assert verdicts(running, "mint") == {"forged with the older key": "SUSPECT"}
+    assert verdicts(running, "mint-2") == {"wanted": "SUSPECT", "forged": "SUSPECT"}
     assert "the key of mint is revoked" in submit(running, signed_by_thief(running))
-    assert [*verdicts(running, "mint-2").values()] == ["VALID", "VALID"]  # one successor, one test of the new key
+    assert [*verdicts(running, "mint-3").values()] == ["VALID", "VALID"]  # one successor, one test of the new key
+
+
+def test_hang(running, tmp_path):
+    process = running.process("n3")
+    os.kill(process, signal.SIGSTOP)
+    try:
+        started = running.run("serve", "n3", "--detach", "--timeout", 0.1)
+        assert (started.code, started.output, "n3 is hung" in started.complaint) == (1, "", True), started
+        stopped = running.run("stop", "n3", "--timeout", 0.1)
+        assert (stopped.code, "--force" in stopped.complaint) == (1, True), stopped
+        Operator(running, tmp_path, NODE="n3").follow("HANG")
+    finally:
+        if running.process("n3") == process:
+            running.kill("n3")
+
+
+def test_restore(running, tmp_path):
+    file = tmp_path / "checkpoint"
+    issue(running, "signed after the theft", "herald")
+    assert running.run("checkpoint", file).code == 0
+    assert running.run("keys", "revoke", "herald", "--since", "1h").code == 0
+    seen = []
+
+    class Watched(Operator):
+        def look(self, command: str, said: str) -> None:
+            if command.startswith("civictrust restore"):
+                seen.extend(re.findall(r"civictrust keys revoke (\S+) --since", said))
+            if command.startswith("civictrust serve n3"):
+                lost = "the revocation of herald is lost; repeat it: civictrust keys revoke herald --since"
+                until(lambda: lost in "\n".join(running.status()["problems"]), "status misses the revocation")
+
+    words = {"NODE": "n1 n2 n3", "FILE": str(file), "KEY": "herald", "ISSUER": "herald", "TIME": "1h", "REQUEST": "restored"}
+    Watched(running, tmp_path, **words).follow("RESTORE")
+    assert seen == ["herald"]
+    assert verdicts(running, "herald") == {"signed after the theft": "SUSPECT"}

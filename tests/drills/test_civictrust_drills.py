@@ -18,6 +18,7 @@ from killpoint.model.civictrust.drills import (
     PartitionDrill,
     RestoreValidator,
 )
+from killpoint.model.civictrust.drills.partial_issuance import PARTIAL_ISSUANCE
 from killpoint.model.civictrust.drills.partition import PARTITION
 from killpoint.model.civictrust.drills.scenario import REFERENCE, DrilledCivicTrust
 
@@ -28,6 +29,7 @@ def test_the_leader_dies_and_every_document_comes_to_an_end() -> None:
     assert result.crash_time is not None
     assert result.failover_time is not None
     assert result.crash_time < result.failover_time < result.crash_time + 10
+    assert (result.report.at("failover"), result.report.date[-1:]) == (result.failover_time, "Z")
     assert result.old_leader != result.new_leader != ""
     assert (result.committed + result.aborted, result.pending, result.duplicates) == (31, 0, 0)
     assert simulated(result.schedule, DrilledCivicTrust).digest == result.report.digest
@@ -131,6 +133,11 @@ def test_phases_that_are_missing_are_named() -> None:
         KeyCompromiseRunbook().steal_key("nobody")
 
 
+def test_a_kill_point_that_the_scenario_lacks_is_refused() -> None:
+    with pytest.raises(DrillError, match="waits for the kill point 'after-store'"):
+        planned(Drill("typo", faults.Kill(target="leader"), killpoint="after-store"), DrilledCivicTrust)
+
+
 def test_drills_have_names_of_their_own() -> None:
-    assert len({drill.name for drill in DRILLS}) == len(DRILLS) == 11
-    assert {drill.variant for drill in DRILLS} <= {"", REFERENCE}
+    assert len({drill.name for drill in DRILLS}) == len(DRILLS) == 12
+    assert {drill.variant for drill in DRILLS} <= {"", REFERENCE, PARTIAL_ISSUANCE.variant}

@@ -38,7 +38,8 @@ def test_a_leader_is_killed_and_nothing_is_lost(capsys: pytest.CaptureFixture[st
     (drill,) = json.loads(out)["drills"]
     assert (code, drill["verdict"], drill["reason"]) == (0, "passed", "")
     assert (len(drill["hosts"]), drill["seed"], len(drill["struck"])) == (5, 3, 1)
-    assert 0 < drill["time_to_detect"] <= drill["time_to_recover"] < 10
+    assert 0 < drill["time_to_detect"] <= drill["time_to_failover"] <= drill["time_to_recover"] < 10
+    assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", drill["date"])
     assert [moment["kind"] for moment in drill["moments"]][:1] == ["injected"]
     counts = drill["counts"]
     assert counts["acknowledged"] >= 31

@@ -74,6 +74,17 @@ def test_the_results_have_the_fields_that_the_page_lists() -> None:
         assert listed == own
 
 
+def test_the_drill_of_a_partial_issuance_prints_what_the_page_shows(capsys: pytest.CaptureFixture[str]) -> None:
+    (command,) = (block for block in blocks("docs/civictrust.md", "console") if block.startswith("killpoint drill"))
+    (shown,) = blocks("docs/civictrust.md", "text")
+    assert main(command.split()[1:]) == 0
+    output = capsys.readouterr().out
+    # Times and names change with the simulator, and the page would not be wrong for that.
+    for line in shown.splitlines():
+        assert re.sub(r"\d+", "0", line) in re.sub(r"\d+", "0", output)
+    assert re.search(r"partial issuances found: (d.*)\n +partial issuances completed: d", output)
+
+
 def test_commands_are_accepted() -> None:
     (commands,) = blocks("docs/drills.md", "console")
     for line in commands.splitlines():

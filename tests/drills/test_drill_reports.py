@@ -11,6 +11,7 @@ import msgspec
 import pytest
 from drilled import Lonely, Store
 
+from killpoint import Drill, faults
 from killpoint.explore.drills import drills_of, judged, planned, simulated
 from killpoint.report.drill import Call, DrillReport, Moment
 from killpoint.report.drill_journal import drill_journal
@@ -82,6 +83,27 @@ def test_all_forms_tell_the_same(failed: DrillReport) -> None:
         assert text in markdown
     assert failed.gone in lines
     assert "FAILED" in markdown
+
+
+def test_every_form_has_the_date_and_names_the_failover(passed: DrillReport, failed: DrillReport) -> None:
+    dated = passed.dated(datetime.fromisoformat("2026-01-02T04:04:05+01:00"))
+    for text in (drill_page(dated), drill_markdown(dated), "\n".join(drill_lines(dated))):
+        assert "2026-01-02T03:04:05Z" in text
+        assert re.search(r"failover\W+(td\W+)*n\d takes over as primary from n\d", text)
+        assert "degraded mode" not in text
+    assert failed.to_failover is None
+    assert "failover" not in "\n".join(drill_lines(failed))
+
+
+def test_the_journal_of_a_failure_that_never_struck_is_no_pass_and_has_what_chaos_report_parses() -> None:
+    drill = Drill("never", faults.Kill(target="n1"), killpoint="never-reached")
+    undecided = judged(drill, simulated(planned(drill, Store), Store), Store, command=COMMAND)
+    journal = msgspec.json.decode(msgspec.json.encode(drill_journal(undecided, datetime(2026, 1, 2, tzinfo=UTC))))
+    assert (undecided.verdict, journal["status"], journal["steady_states"]["after"]["steady_state_met"]) == ("undecided", "aborted", False)
+    version = re.fullmatch(r"(\d+)\.(\d+)\.(\d+)", journal["chaoslib-version"])
+    assert version
+    assert tuple(map(int, version.groups())) > (0, 15, 1)  # Earlier versions select the templates of older journal formats.
+    assert all(datetime.fromisoformat(run[field]) for run in journal["run"] for field in ("start", "end"))
 
 
 def test_only_a_part_of_many_calls_is_drawn_but_every_one_that_failed(passed: DrillReport) -> None:

@@ -27,6 +27,9 @@ QUIET = 3.0
 STARTING = 120.0
 """Seconds after its start in which a process whose program does not answer counts as starting, and not as hung."""
 
+ANCHORING = 30.0
+"""Seconds that a document may wait for the transparency log."""
+
 SHOWN = ("role", "mode", "term", "documents", "applied", "state_hash", "pending", "anchoring")
 
 Facts = dict[str, Value]
@@ -155,6 +158,8 @@ def _log_problems(client: Client, told: dict[str, Facts]) -> Iterator[str]:
         return
     if failed := int(_number(told[leader], "anchoring_failed")):
         yield f"{count(failed, 'document')} can never be verified: the transparency log gave a wrong receipt"
+    if (seconds := _number(told[leader], "anchoring_seconds")) > ANCHORING:
+        yield f"log has not anchored a document that was issued {seconds:.0f} s ago: check that it serves and that its disk has room"
     ends = told[leader].get("anchored_ends")
     if not isinstance(ends, tuple) or not ends or not told[LOG]["serves"] or "mode" in told[LOG]:
         return
