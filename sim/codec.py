@@ -55,7 +55,7 @@ __all__ = [
 ]
 
 FORMAT = "killpoint.schedule/1"
-BEHAVIOUR = 1
+BEHAVIOUR = 2
 """The version of the simulator's behaviour.  Raise it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
