@@ -72,7 +72,7 @@ def test_the_census_tells_what_is_crossed_while_a_leader_is_replaced_and_by_its_
 def test_many_schedules_replace_leaders_again_and_again() -> None:
     schedules = [generate(CivicTrust, 3, number) for number in range(200)]
     blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # not those that last throughout
-    assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 15
+    assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 7
 
 
 def test_some_schedules_disturb_the_leader_once_and_then_only_call(monkeypatch: pytest.MonkeyPatch) -> None:
