@@ -1,23 +1,18 @@
-"""The messages of `statehouse.v1`, and the part of Protocol Buffers that they need.
+"""The messages of `statehouse.v1` as dataclasses, and their conversion from and to bytes by the library protobuf.
 
-The messages are few and flat, but for JSON objects as `google.protobuf.Struct`, which are read into dictionaries and written from them
-directly.  The library `protobuf` would make an object of a class of its own for each value in between, and writes maps in an order that
-differs from process to process, which a simulated run must not.
-
-Reading follows the specification of the encoding: unknown fields are skipped, and so are known ones in an unexpected wire type; of a field
-that is there twice the last one counts.  Everything else that is no message is a `MalformedError`.
-
-Numbers are doubles, as in the public client.  How deeply an object may be nested is what other implementations can still read, and how many
-values it may hold is what can be read while other clients wait.
+`statehouse.proto` describes the wire format, and `values` converts the JSON objects.  Equal messages give equal bytes in every process.
 """
 
 from __future__ import annotations
 
-import struct
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from math import isfinite
-from typing import Any, TypeAlias, TypeVar
+from collections.abc import Iterable
+from dataclasses import dataclass, field, fields
+from typing import Any, NamedTuple, TypeVar
+
+from .descriptors import DecodeError, find_class
+from .values import DEPTH as DEPTH  # noqa: PLC0414  # released here
+from .values import MOST as MOST  # noqa: PLC0414
+from .values import ORDERED_POOL, Json, MalformedError, as_read, check_text, read_object, write_object
 
 __all__ = [
     "COMMIT_TS",
@@ -46,37 +41,20 @@ __all__ = [
     "WriteRequest",
     "as_read",
     "decode",
+    "decode_event_part",
     "encode",
+    "encode_event_parts",
 ]
 
 SERVICE = "statehouse.v1.StatehouseService"
 ERROR, COMMIT_TS = "statehouse-error", "statehouse-commit-ts"
 """Fields of trailers that tell our own client more about an error."""
 
-Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
-
-DEPTH = 96
-"""Messages that may lie within each other in an object: other implementations read 100, and an event has two around its objects."""
-
-MOST = 50_000
-"""Values that an object may hold, at any depth.  To read so many takes a tenth of a second, in which nobody else is served."""
-
-_OBJECT, _LIST = 3, 2
-"""How many messages an object takes (Struct, its entry, Value), and a list (ListValue, Value)."""
-
-_FEW = [MOST]
-"""For messages whose fields are parts of one value."""
-
-_double = struct.Struct("<d")
-
-
-class MalformedError(ValueError):
-    """Bytes that are no message, or a value that no message can hold."""
+_FRAMING = 6
+"""Bytes for the tag and the length of a nested message, at most."""
 
 
 # -- the messages -------------------------------------------------------------------------------------
-
-# A class's fields have the numbers 1, 2, 3 in order, and the types that `_KINDS` and `_MESSAGES` name.
 
 
 @dataclass(slots=True)
@@ -236,328 +214,173 @@ class ReplayEvent:
     operations: list[Operation] = field(default_factory=list)
 
 
+# -- conversion ---------------------------------------------------------------------------------------
+
 M = TypeVar("M")
 
-# -- writing ------------------------------------------------------------------------------------------
+
+class _Field(NamedTuple):
+    """A field of a dataclass.  `kind` is `str`, `int`, `bool`, `dict` for a JSON object, or the dataclass of a nested message."""
+
+    name: str
+    kind: type[Any]
+    repeated: bool
+    optional: bool
 
 
-def encode(message: object) -> bytes:
-    """The bytes of a message.
+class _Layout(NamedTuple):
+    """The protobuf class that a dataclass is converted to, and the fields to convert."""
 
-    Raises:
-        MalformedError: a value is not JSON, or nested too deeply.
-    """
-    out = bytearray()
-    for name, tag, write, implicit in _WRITERS[type(message)]:
-        value = getattr(message, name)
-        if value is None or (implicit and not value):
-            continue
-        for one in value if type(value) is list else (value,):
-            out += tag
-            write(out, one)
-    return bytes(out)
+    wire_type: Any
+    fields: tuple[_Field, ...]
 
 
-def _put_number(out: bytearray, value: int) -> None:
-    if not 0 <= value < 1 << 64:
-        raise MalformedError(f"{value} is no number of 64 bits without a sign")
-    while value > 127:
-        out.append(value & 127 | 128)
-        value >>= 7
-    out.append(value)
-
-
-def _put_bytes(out: bytearray, data: bytes | bytearray) -> None:
-    size = len(data)
-    if size < 128:
-        out.append(size)
-    else:
-        _put_number(out, size)
-    out += data
-
-
-def _put_text(out: bytearray, text: str) -> None:
-    try:
-        _put_bytes(out, text.encode())
-    except (AttributeError, UnicodeEncodeError):
-        raise MalformedError(f"{text!r:.60} is no text that UTF-8 can hold") from None
-
-
-def _put_message(out: bytearray, message: object) -> None:
-    _put_bytes(out, encode(message))
-
-
-def _put_object(out: bytearray, value: Mapping[str, Json]) -> None:
-    if not isinstance(value, Mapping):
-        raise MalformedError(f"{value!r:.60} is no JSON object: a value is a dictionary")
-    _put_bytes(out, _object(value, DEPTH))
-
-
-def as_read(value: Mapping[str, Json]) -> dict[str, Any]:
-    """A JSON object as others read it from a message.
-
-    Raises:
-        MalformedError: no message can hold it.
-    """
-    if not isinstance(value, Mapping):
-        raise MalformedError(f"{value!r:.60} is no JSON object: a value is a dictionary")
-    return _get_object(bytes(_object(value, DEPTH)))
-
-
-def _object(value: Mapping[str, Json], room: int) -> bytearray:
-    if room < _OBJECT:
-        raise MalformedError("the value is nested too deeply: about 30 objects may lie within each other")
-    out = bytearray()
-    for key, inner in value.items():
-        entry = bytearray(b"\x0a")
-        _put_text(entry, key)
-        entry.append(0x12)
-        _put_bytes(entry, _value(inner, room - _OBJECT))
-        out.append(0x0A)
-        _put_bytes(out, entry)
-    return out
-
-
-def _value(value: Json, room: int) -> bytes | bytearray:
-    if isinstance(value, str):
-        out = bytearray(b"\x1a")
-        _put_text(out, value)
-        return out
-    if value is None:
-        return b"\x08\x00"
-    if isinstance(value, bool):
-        return b"\x20\x01" if value else b"\x20\x00"
-    if isinstance(value, int | float):
-        return b"\x11" + _double.pack(_double_of(value))
-    if isinstance(value, Mapping):
-        out = bytearray(b"\x2a")
-        _put_bytes(out, _object(value, room))
-        return out
-    if isinstance(value, list | tuple):
-        if room < _LIST:
-            raise MalformedError("the value is nested too deeply: about 45 lists may lie within each other")
-        elements = bytearray()
-        for inner in value:
-            elements.append(0x0A)
-            _put_bytes(elements, _value(inner, room - _LIST))
-        out = bytearray(b"\x32")
-        _put_bytes(out, elements)
-        return out
-    raise MalformedError(f"{value!r:.60} is no JSON: values hold objects, lists, text, numbers, true, false and null")
-
-
-def _double_of(value: float) -> float:
-    try:
-        double = float(value)
-    except OverflowError:
-        double = float("inf")
-    if not isfinite(double):
-        raise MalformedError(f"{value!r:.60} is no number of JSON that a double can hold")
-    if double != value:
-        raise MalformedError(f"{value} would be stored as {double:.0f}, since numbers are doubles: give it as text")
-    return double
-
-
-# -- reading ------------------------------------------------------------------------------------------
-
-
-def decode(kind: type[M], data: bytes) -> M:
-    """Read a message.
-
-    Raises:
-        MalformedError: these bytes are none.
-    """
-    message = kind()
-    readers = _READERS[kind]
-    end = len(data)
-    at = 0
-    while at < end:
-        start = at
-        tag = data[at]
-        at += 1
-        if tag > 127:
-            tag, at = _varint(data, start, end)
-        reader = readers.get(tag)
-        if reader is None:
-            at = _skip(data, tag, at, end)
-            continue
-        name, read, repeated = reader
-        if tag & 7 == 2:
-            content, at = _bytes(data, at, end)
-            value = read(content)
-        else:
-            number, at = _varint(data, at, end)
-            value = read(number)
-        if repeated:
-            getattr(message, name).append(value)
-        else:
-            setattr(message, name, value)
-    return message
-
-
-def _varint(data: bytes, at: int, end: int) -> tuple[int, int]:
-    value = shift = 0
-    while at < end:
-        byte = data[at]
-        at += 1
-        value |= (byte & 127) << shift
-        if byte < 128:
-            return value & 0xFFFF_FFFF_FFFF_FFFF, at
-        shift += 7
-        if shift > 63:
-            raise MalformedError("a number is longer than 64 bits")
-    raise MalformedError("the message ends within a number")
-
-
-def _bytes(data: bytes, at: int, end: int) -> tuple[bytes, int]:
-    """Bytes behind their length, and the place after them."""
-    if at < end and data[at] < 128:
-        size = data[at]
-        at += 1
-    else:
-        size, at = _varint(data, at, end)
-    after = at + size
-    if after > end:
-        raise MalformedError("a field is longer than its message")
-    return data[at:after], after
-
-
-def _skip(data: bytes, tag: int, at: int, end: int) -> int:
-    """The place after a field that nobody here knows."""
-    groups: list[int] = []
-    while True:
-        number, wire = tag >> 3, tag & 7
-        if not 0 < number < 1 << 29:
-            raise MalformedError(f"there is no field {number}")
-        if wire == 0:
-            _, at = _varint(data, at, end)
-        elif wire == 1:
-            at += 8
-        elif wire == 2:
-            size, at = _varint(data, at, end)
-            at += size
-        elif wire == 3:
-            groups.append(number)
-        elif wire == 4:
-            if not groups or groups.pop() != number:
-                raise MalformedError("a group ends that has not begun")
-        elif wire == 5:
-            at += 4
-        else:
-            raise MalformedError(f"there is no wire type {wire}")
-        if at > end:
-            raise MalformedError("a field is longer than its message")
-        if not groups:
-            return at
-        tag, at = _varint(data, at, end)
-
-
-def _get_text(data: bytes) -> str:
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        raise MalformedError("a text is not UTF-8") from None
-
-
-def _get_object(data: bytes) -> dict[str, Any]:
-    return _read_object(data, DEPTH, [MOST])
-
-
-def _fields(data: bytes, left: list[int]) -> list[tuple[int, bytes]]:
-    """(tag, content) of all fields of a message, each of which may hold a value; `left` is how many values there may still be."""
-    found: list[tuple[int, bytes]] = []
-    end = len(data)
-    at = 0
-    most = left[0]
-    while at < end:
-        if len(found) > most:
-            raise MalformedError(f"the value holds more than {MOST} values: use several records")
-        tag, at = _varint(data, at, end) if data[at] > 127 else (data[at], at + 1)
-        if tag & 7 == 2 and tag > 7:
-            content, at = _bytes(data, at, end)
-            found.append((tag, content))
-        else:
-            after = _skip(data, tag, at, end)
-            found.append((tag, data[at:after]))
-            at = after
-    return found
-
-
-def _read_object(data: bytes, room: int, left: list[int]) -> dict[str, Any]:
-    if room < _OBJECT:
-        raise MalformedError("the value is nested too deeply: about 30 objects may lie within each other")
-    found: dict[str, Any] = {}
-    entries = _fields(data, left)
-    left[0] -= len(entries)
-    for tag, entry in entries:
-        if tag != 0x0A:
-            continue
-        key, value = "", None
-        for inner, content in _fields(entry, _FEW):
-            if inner == 0x0A:
-                key = _get_text(content)
-            elif inner == 0x12:
-                value = _read_value(content, room - _OBJECT, left)
-        found[key] = value
-    return found
-
-
-def _read_value(data: bytes, room: int, left: list[int]) -> Any:
-    value: Any = None
-    for tag, content in _fields(data, _FEW):
-        if tag == 0x1A:
-            value = _get_text(content)
-        elif tag == 0x11:
-            (value,) = _double.unpack(content)
-            if not isfinite(value):
-                raise MalformedError(f"{value} is no number of JSON")
-        elif tag == 0x20:
-            value = bool(_varint(content, 0, len(content))[0])
-        elif tag == 0x2A:
-            value = _read_object(content, room, left)
-        elif tag == 0x32:
-            if room < _LIST:
-                raise MalformedError("the value is nested too deeply: about 45 lists may lie within each other")
-            elements = _fields(content, left)
-            left[0] -= len(elements)
-            value = [_read_value(inner, room - _LIST, left) for element, inner in elements if element == 0x0A]
-        elif tag == 0x08:
-            value = None
-    return value
-
-
-# -- tables -------------------------------------------------------------------------------------------
-
-_Writer: TypeAlias = "tuple[str, bytes, Callable[[bytearray, Any], None], bool]"
-_Reader: TypeAlias = "tuple[str, Callable[[Any], Any], bool]"
-
-_KINDS: dict[str, tuple[int, Callable[[bytearray, Any], None], Callable[[Any], Any]]] = {
-    "str": (2, _put_text, _get_text),
-    "int": (0, _put_number, int),
-    "bool": (0, _put_number, bool),
-    "dict[str, Any]": (2, _put_object, _get_object),
+# A dataclass that serves several methods has the message with the most fields.
+_WIRE_NAMES: dict[type[Any], str] = {
+    Empty: "HealthRequest",
+    HealthResponse: "HealthResponse",
+    VersionResponse: "VersionResponse",
+    BeginRequest: "BeginTransactionRequest",
+    BeginResponse: "BeginTransactionResponse",
+    WriteRequest: "WriteRequest",
+    DeleteRequest: "DeleteRequest",
+    CommitRequest: "CommitRequest",
+    CommitResponse: "CommitResponse",
+    AbortRequest: "AbortRequest",
+    ReadRequest: "GetStateAtVersionRequest",
+    StateResponse: "GetStateResponse",
+    KeysResponse: "ListKeysResponse",
+    ScanRequest: "ScanPrefixRequest",
+    Entry: "StateEntry",
+    ScanResponse: "ScanPrefixResponse",
+    ReplayRequest: "ReplayRequest",
+    Operation: "Operation",
+    ReplayEvent: "ReplayEvent",
 }
 
 
-def _add(kind: type[Any]) -> None:
-    """Make the tables of a message; those that it is made of have theirs."""
-    writers = _WRITERS[kind] = []
-    readers = _READERS[kind] = {}
-    for number, (name, described) in enumerate(kind.__dataclass_fields__.items(), 1):
-        of = described.type.removesuffix(" | None")
-        repeated = of.startswith("list[")
-        wire, write, read = _KINDS[of[5:-1] if repeated else of]
-        tag = number << 3 | wire
-        writers.append((name, bytes([tag]), write, of == described.type and not repeated))
-        readers[tag] = name, read, repeated
-    _KINDS[kind.__name__] = 2, _put_message, lambda data: decode(kind, data)
+def _find_layout(kind: type[Any]) -> _Layout:
+    wire_type = find_class(ORDERED_POOL, f"statehouse.v1.{_WIRE_NAMES[kind]}")
+    by_name = {name: other for other, name in _WIRE_NAMES.items()} | {"Struct": dict}
+    found = []
+    for own in fields(kind):
+        wire = wire_type.DESCRIPTOR.fields_by_name[own.name]
+        scalars = {wire.TYPE_STRING: str, wire.TYPE_UINT64: int, wire.TYPE_BOOL: bool}
+        of = by_name[wire.message_type.name] if wire.message_type else scalars[wire.type]
+        found.append(_Field(own.name, of, repeated=own.default_factory is list, optional=wire.has_presence))
+    return _Layout(wire_type, tuple(found))
 
 
-_MESSAGES: tuple[type[Any], ...] = (
-    *(Empty, HealthResponse, VersionResponse, BeginRequest, BeginResponse, WriteRequest, DeleteRequest, CommitRequest, CommitResponse),
-    *(AbortRequest, ReadRequest, StateResponse, KeysResponse, ScanRequest, Entry, ScanResponse, ReplayRequest, Operation, ReplayEvent),
-)
-_WRITERS: dict[type[Any], list[_Writer]] = {}
-_READERS: dict[type[Any], dict[int, _Reader]] = {}
-for _kind in _MESSAGES:
-    _add(_kind)
+_LAYOUTS = {kind: _find_layout(kind) for kind in _WIRE_NAMES}
+
+
+def encode(message: object) -> bytes:
+    """Return the bytes of a message.
+
+    Raises:
+        MalformedError: a value is not JSON, is nested too deeply, or does not fit its field.
+    """
+    data: bytes = _to_wire(message).SerializeToString()
+    return data
+
+
+def decode(kind: type[M], data: bytes) -> M:
+    """Read a message of this dataclass.
+
+    Raises:
+        MalformedError: the bytes are not such a message, or a JSON object in it exceeds a limit.
+    """
+    return _from_wire(kind, _parse(kind, data))
+
+
+def encode_event_parts(event: ReplayEvent, limit: int) -> list[bytes]:
+    """Encode an event as one message, or as several if it has more than `limit` bytes.
+
+    All parts but the last are marked as `continued`.  An operation is never split, so a part with a single one may exceed the limit.
+
+    Raises:
+        MalformedError: as `encode`.
+    """
+    whole = _to_wire(event)
+    data = whole.SerializeToString()
+    if len(data) <= limit:
+        return [data]
+
+    def start_part() -> Any:
+        return type(whole)(txn_id=event.txn_id, commit_ts=event.commit_ts, continued=True)
+
+    parts = [start_part()]
+    size = empty = parts[0].ByteSize()
+    for operation in whole.operations:
+        more = operation.ByteSize() + _FRAMING
+        if size + more > limit and size > empty:
+            parts.append(start_part())
+            size = empty
+        parts[-1].operations.append(operation)
+        size += more
+    parts[-1].continued = False
+    return [part.SerializeToString() for part in parts]
+
+
+def decode_event_part(data: bytes) -> tuple[ReplayEvent, bool]:
+    """Read one message of a replay.  Also return whether the next message continues the same commit.
+
+    Raises:
+        MalformedError: as `decode`.
+    """
+    wire = _parse(ReplayEvent, data)
+    return _from_wire(ReplayEvent, wire), wire.continued
+
+
+def _to_wire(message: object) -> Any:
+    wire = _LAYOUTS[type(message)].wire_type()
+    _fill(wire, message)
+    return wire
+
+
+def _fill(wire: Any, message: object) -> None:
+    for name, kind, repeated, _ in _LAYOUTS[type(message)].fields:
+        value = getattr(message, name)
+        if value is None:
+            continue
+        if repeated:
+            _extend(getattr(wire, name), kind, value)
+        elif kind is dict:
+            write_object(getattr(wire, name), value)
+        elif kind is str:
+            setattr(wire, name, check_text(value))
+        else:
+            try:
+                setattr(wire, name, kind(value) if isinstance(value, int) else value)
+            except (TypeError, ValueError):
+                raise MalformedError(f"{value!r:.60} is no number of 64 bits without a sign") from None
+
+
+def _extend(container: Any, kind: type[Any], items: Iterable[Any]) -> None:
+    if kind is str:
+        container.extend([check_text(item) for item in items])
+    else:
+        for item in items:
+            _fill(container.add(), item)
+
+
+def _parse(kind: type[Any], data: bytes) -> Any:
+    try:
+        return _LAYOUTS[kind].wire_type.FromString(data)
+    except (DecodeError, UnicodeDecodeError):  # the library's own wording differs between its versions
+        raise MalformedError(f"the bytes are not a valid {_WIRE_NAMES[kind]} message, or it is nested too deeply") from None
+
+
+def _from_wire(kind: type[M], wire: Any) -> M:
+    values: list[Any] = []
+    for name, of, repeated, optional in _LAYOUTS[kind].fields:
+        value = getattr(wire, name)
+        if optional and not wire.HasField(name):
+            value = None
+        elif repeated:
+            value = list(value) if of is str else [_from_wire(of, item) for item in value]
+        elif of is dict:
+            # Only requests are limited: a response may hold a larger value that an earlier version accepted.
+            value = read_object(value, limited=kind is WriteRequest)
+        values.append(value)
+    return kind(*values)

@@ -144,3 +144,21 @@ def test_a_value_that_no_message_can_hold_is_refused_with_a_sentence(what: str) 
     value, said = BAD_VALUES[what]
     with pytest.raises(m.MalformedError, match=said):
         m.encode(m.WriteRequest("t", "n", "a", "k", value))  # type: ignore[arg-type]
+
+
+def test_a_message_field_that_occurs_twice_is_merged() -> None:
+    data = m.encode(m.WriteRequest(key="k", value={"a": 1, "b": 1})) + m.encode(m.WriteRequest(value={"b": 2}))
+    assert m.decode(m.WriteRequest, data) == m.WriteRequest(key="k", value={"a": 1, "b": 2})
+
+
+@quick
+@given(st.lists(st.integers(0, 200), max_size=8), st.integers(250, 600))
+def test_the_parts_of_an_event_fit_the_limit_and_add_up(sizes: list[int], limit: int) -> None:
+    event = m.ReplayEvent("t", 7, [m.Operation(str(number), {"v": "x" * size}, 1) for number, size in enumerate(sizes)])
+    encoded = m.encode_event_parts(event, limit)
+    parts, continued = zip(*map(m.decode_event_part, encoded), strict=True)
+    assert max(map(len, encoded)) <= limit
+    assert (len(encoded) == 1) == (len(m.encode(event)) <= limit)
+    assert continued == (*[True] * (len(parts) - 1), False)
+    assert {(part.txn_id, part.commit_ts) for part in parts} == {("t", 7)}
+    assert [operation for part in parts for operation in part.operations] == event.operations

@@ -1,0 +1,180 @@
+"""Conversion between JSON objects and `google.protobuf.Struct`, with the limits of a stored value.
+
+Numbers are doubles, as in the public client.  A number that a double would round is refused.
+
+The library keeps a map in an order that differs from process to process.  On the wire a map is the same as a repeated field of entries,
+so `ORDERED_POOL` declares the keys of a `Struct` that way.  Keys keep their order, and a simulated run is the same in every process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from copy import deepcopy
+from math import inf, isfinite
+from typing import Any, TypeAlias
+
+from .descriptors import STATEHOUSE, STRUCT, build_pool, find_class
+
+__all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "as_read", "check_text", "read_object", "write_object"]
+
+Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
+
+DEPTH = 96
+"""Levels of nested messages in a value.  Protobuf parsers accept 100, and a replay event wraps a value in two."""
+
+MOST = 50_000
+"""Values in one object, at any depth.  Converting them blocks other clients, for about a tenth of a second."""
+
+_OBJECT, _LIST = 3, 2
+"""Levels that an object takes (Struct, entry, Value), and a list (ListValue, Value)."""
+
+_DEEP_OBJECTS = "the value is nested too deeply: about 30 objects may lie within each other"
+_DEEP_LISTS = "the value is nested too deeply: about 45 lists may lie within each other"
+
+
+class MalformedError(ValueError):
+    """Bytes that are not a message, or a value that no message can hold."""
+
+
+def _build_ordered_pool() -> Any:
+    struct, service = deepcopy(STRUCT), deepcopy(STATEHOUSE)
+    # The library gives special behaviour to messages in its own package, which assumes a map.
+    old, struct.package = f".{struct.package}.", "killpoint.ordered"
+    struct.name = service.dependency[0] = "killpoint/ordered.proto"
+    (entry,) = (nested for message in struct.message_type for nested in message.nested_type)
+    entry.ClearField("options")
+    entry.field[0].proto3_optional, entry.field[0].oneof_index = True, 0  # like a map, write an empty key too
+    entry.oneof_decl.add(name="_key")
+    for message in (entry, *struct.message_type, *service.message_type):
+        for field in message.field:
+            if field.type_name.startswith(old):
+                field.type_name = f".{struct.package}.{field.type_name.removeprefix(old)}"
+    return build_pool([struct, service])
+
+
+ORDERED_POOL = _build_ordered_pool()
+"""The messages of `statehouse.v1`, with a `Struct` whose keys keep their order."""
+
+_Struct = find_class(ORDERED_POOL, "killpoint.ordered.Struct")
+
+
+def as_read(value: Mapping[str, Json]) -> dict[str, Any]:
+    """Return a JSON object as a client reads it from a message.
+
+    Raises:
+        MalformedError: no message can hold it, or it has more than `MOST` values.
+    """
+    struct = _Struct()
+    write_object(struct, value)
+    return read_object(struct, limited=True)
+
+
+# -- writing ------------------------------------------------------------------------------------------
+
+
+def check_text(text: object) -> str:
+    """Return `text`.  Raise MalformedError unless it is a string that UTF-8 can encode."""
+    if isinstance(text, str):
+        try:
+            if text.isascii() or text.encode():
+                return text
+        except UnicodeEncodeError:
+            pass
+    raise MalformedError(f"{text!r:.60} is no text that UTF-8 can hold")
+
+
+def write_object(struct: Any, value: Mapping[str, Json], room: int = DEPTH) -> None:
+    """Fill an empty `Struct` of `ORDERED_POOL`, using at most `room` levels.
+
+    Raises:
+        MalformedError: the value is not a JSON object, or is nested too deeply.
+    """
+    if type(value) is not dict and not isinstance(value, Mapping):
+        raise MalformedError(f"{value!r:.60} is no JSON object: a value is a dictionary")
+    if room < _OBJECT:
+        raise MalformedError(_DEEP_OBJECTS)
+    struct.SetInParent()
+    add = struct.fields.add
+    for key, inner in value.items():
+        entry = add()
+        entry.key = check_text(key)
+        _write_value(entry.value, inner, room - _OBJECT)
+
+
+def _write_value(target: Any, value: Json, room: int) -> None:
+    if isinstance(value, str):
+        target.string_value = check_text(value)
+    elif value is None:
+        target.null_value = 0
+    elif isinstance(value, bool):
+        target.bool_value = value
+    elif isinstance(value, int | float):
+        target.number_value = _to_double(value)
+    elif isinstance(value, list | tuple):
+        if room < _LIST:
+            raise MalformedError(_DEEP_LISTS)
+        target.list_value.SetInParent()
+        add = target.list_value.values.add
+        for inner in value:
+            _write_value(add(), inner, room - _LIST)
+    elif isinstance(value, Mapping):
+        write_object(target.struct_value, value, room)
+    else:
+        raise MalformedError(f"{value!r:.60} is no JSON: values hold objects, lists, text, numbers, true, false and null")
+
+
+def _to_double(value: float) -> float:
+    try:
+        double = float(value)
+    except OverflowError:
+        double = inf
+    if not isfinite(double):
+        raise MalformedError(f"{value!r:.60} is no number of JSON that a double can hold")
+    if double != value:
+        raise MalformedError(f"{value} would be stored as {double:.0f}, since numbers are doubles: give it as text")
+    return double
+
+
+# -- reading ------------------------------------------------------------------------------------------
+
+
+def read_object(struct: Any, *, limited: bool) -> dict[str, Any]:
+    """Convert a `Struct` of `ORDERED_POOL` to a dictionary.  The last entry of a repeated key counts.
+
+    Raises:
+        MalformedError: it is nested too deeply, has a number that is not finite, or is `limited` and has more than `MOST` values.
+    """
+    return _Reader(MOST if limited else inf).read_object(struct, DEPTH)
+
+
+class _Reader:
+    """Converts one object, and counts its values."""
+
+    def __init__(self, most: float) -> None:
+        self._left = most
+
+    def read_object(self, struct: Any, room: int) -> dict[str, Any]:
+        if room < _OBJECT:
+            raise MalformedError(_DEEP_OBJECTS)
+        return {entry.key: self._read_value(entry.value, room - _OBJECT) for entry in self._count(struct.fields)}
+
+    def _read_value(self, value: Any, room: int) -> Any:
+        kind = value.WhichOneof("kind")
+        if kind is None or kind == "null_value":
+            return None
+        found = getattr(value, kind)
+        if kind == "struct_value":
+            return self.read_object(found, room)
+        if kind == "list_value":
+            if room < _LIST:
+                raise MalformedError(_DEEP_LISTS)
+            return [self._read_value(inner, room - _LIST) for inner in self._count(found.values)]
+        if kind == "number_value" and not isfinite(found):
+            raise MalformedError(f"{found} is no number of JSON")
+        return found
+
+    def _count(self, items: Sequence[Any]) -> Sequence[Any]:
+        self._left -= len(items)
+        if self._left < 0:
+            raise MalformedError(f"the value holds more than {MOST} values: use several records")
+        return items[:]  # a slice is faster to iterate over than the library's container
