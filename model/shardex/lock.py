@@ -6,12 +6,11 @@ were left by a crash.
 
 from __future__ import annotations
 
-import errno
-import fcntl
 import os
 from contextlib import suppress
 from pathlib import Path
 
+from ..wal.ordinary import try_lock
 from .errors import BusyError
 
 __all__ = ["Lock", "left_behind"]
@@ -30,7 +29,7 @@ class Lock:
     def __init__(self, directory: Path, work: str) -> None:
         self._descriptor = os.open(directory / FILE, os.O_RDWR | os.O_CREAT, 0o600)
         try:
-            if not _take(self._descriptor):
+            if not try_lock(self._descriptor):
                 doing = _words(self._descriptor) or "using"
                 raise BusyError(  # noqa: TRY301  # the descriptor is closed in one place
                     f"another process is {doing} the index in {directory}: wait until it has ended, or end it"
@@ -67,20 +66,9 @@ def left_behind(directory: Path) -> str | None:
     except FileNotFoundError:
         return ""
     try:
-        return _words(descriptor) if _take(descriptor) else None
+        return _words(descriptor) if try_lock(descriptor) else None
     finally:
         os.close(descriptor)
-
-
-def _take(descriptor: int) -> bool:
-    """Take the lock if it is free."""
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        if error.errno in (errno.EWOULDBLOCK, errno.EACCES):
-            return False
-        raise
-    return True
 
 
 def _words(descriptor: int) -> str:

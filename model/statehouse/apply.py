@@ -15,11 +15,13 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from .messages import MOST, MalformedError, as_read
+from .grpc_status import RESPONSE_LIMIT
+from .messages import Operation, ReplayEvent, encode
 from .records import decode_value
-from .transactions import check_number
+from .transactions import TooLarge, check_number
+from .values import MOST, MalformedError, as_read
 
-__all__ = ["PATH", "Change", "decode_apply", "encode_apply", "encode_text"]
+__all__ = ["PATH", "Change", "check_readable", "decode_apply", "encode_apply", "encode_text"]
 
 PATH = "/killpoint.statehouse.v1.Transactions/Apply"
 
@@ -34,6 +36,9 @@ _LONG_NUMBER = re.compile(rb"(?<![\d.])\d{16}")
 """A double holds all whole numbers of 15 digits."""
 
 _WHOLE = 10**15
+
+_SURELY_READABLE = RESPONSE_LIMIT - 32 * MOST
+"""Bytes of a request whose values fit into a response in any case.  Protobuf adds less than 32 bytes to each value in an object."""
 
 _FLAT = 30
 """Objects and lists that may lie within each other in any case."""
@@ -59,8 +64,24 @@ def _is_doubtful(value: dict[str, Any], text: bytes) -> bool:
         if type(inner) is not str and (type(inner) is not int or not -_WHOLE < inner < _WHOLE):
             break
     else:
-        return False
+        return len(value) > MOST
     return text.count(b"{") + text.count(b"[") > _FLAT or text.count(b",") >= MOST or _LONG_NUMBER.search(text) is not None
+
+
+def check_readable(txn_id: str, key: str, value: dict[str, Any], request_size: int) -> None:
+    """Refuse a write that the public client could not read back.
+
+    A value can be larger in a response than in its request of `request_size` bytes.  For example, `1` takes eleven bytes in protobuf.
+
+    Raises:
+        TooLarge: a replay event with this write alone would exceed the client's limit.
+    """
+    if request_size > _SURELY_READABLE:
+        largest = 2**64 - 1
+        size = len(encode(ReplayEvent(txn_id, largest, [Operation(key, value, largest)]))) + 3  # for the field `continued`
+        if size > RESPONSE_LIMIT:
+            reason = f"the record {key!r:.60} would take {size} bytes in a response, and clients accept {RESPONSE_LIMIT}"
+            raise TooLarge(f"{reason}: use several records")
 
 
 def encode_apply(txn_id: str, changes: Sequence[Change]) -> bytes:
@@ -80,7 +101,7 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
 
     Raises:
         MalformedError: it is none, or a value is no JSON object that others can read.
-        TooLarge: there are too many changes.
+        TooLarge: there are too many changes, or one is too large for a response.
     """
     try:
         txn_id, changes = _decode(data)
@@ -91,6 +112,7 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
                 value = decode_value(text)
                 if _is_doubtful(value, text):
                     as_read(value)
+                check_readable(txn_id, change[2], value, len(data))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedError(f"the request is no transaction: {error}") from None
     if not txn_id:

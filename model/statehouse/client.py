@@ -162,11 +162,12 @@ class Statehouse:
     ) -> AsyncGenerator[ReplayEvent, None]:
         """An agent's committed transactions in order; both ends are included.
 
-        If the connection breaks, the rest comes over a new one.
+        If the connection breaks, the rest comes over a new one.  A commit is one event, however many messages it takes.
         """
         attempts = _Attempts(self)
         while True:
             request = m.ReplayRequest(namespace or self._namespace, agent_id, start_ts, end_ts)
+            operations: list[Operation] = []
             try:
                 channel = self._idle.pop() if self._idle else await self._connect(attempts)
                 async with channel, aclosing(channel.stream(self._block("Replay"), _encode(request))) as answers:
@@ -175,11 +176,13 @@ class Statehouse:
                             data = await anext(answers, None)
                         if data is None:
                             return
-                        event = m.decode(m.ReplayEvent, data)
-                        start_ts = event.commit_ts + 1
-                        attempts = _Attempts(self)
-                        operations = [Operation(one.key, one.value, one.version) for one in event.operations]
-                        yield ReplayEvent(event.txn_id, event.commit_ts, operations)
+                        event, continued = m.decode_event_part(data)
+                        operations += [Operation(one.key, one.value, one.version) for one in event.operations]
+                        if not continued:
+                            start_ts = event.commit_ts + 1
+                            attempts = _Attempts(self)
+                            yield ReplayEvent(event.txn_id, event.commit_ts, operations)
+                            operations = []
             except RpcError as error:
                 raise StatehouseError(error.message) from error
             except (LostError, OSError, trio.TooSlowError) as error:

@@ -15,9 +15,11 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from importlib.metadata import PackageNotFoundError, version
+from pathlib import Path
 
 import trio
 
+from ..wal.ordinary import CAN_LOCK
 from .engine import DamageError, DirectoryError, Engine, Settings
 from .grpc_address import AddressError
 from .grpc_server import CHUNK
@@ -38,6 +40,7 @@ async def live(
     build: str = "",
     engine_type: type[Engine] = Engine,
     portion: int = CHUNK,
+    service_type: type[Service] = Service,
 ) -> None:
     """Recover the state, then serve it until `stop`.  `ready` is told the address as soon as clients can connect.
 
@@ -55,7 +58,7 @@ async def live(
         ready(address)
         with trio.CancelScope() as serving:
             engine.on_defect = serving.cancel
-            await serve(Service(engine, version=build), listeners, log=log, stop=stop, portion=portion)
+            await serve(service_type(engine, version=build), listeners, log=log, stop=stop, portion=portion)
     finally:
         await engine.close()
     if engine.defect is not None:
@@ -89,12 +92,30 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except SettingsError as error:
         _log(str(error))
         return BAD_INPUT
+    if obstacle := _find_obstacle(limits_memory=options.supervise and options.memory_max is not None):
+        _log(obstacle)
+        return BAD_INPUT
+    if options.memory_max is not None and not options.supervise:
+        _log("--memory-max has no effect without --supervise")
     if options.supervise:
         from .supervisor import supervise_command  # noqa: PLC0415  # the daemon itself does not need it
 
         command = [sys.executable, "-m", __spec__.name, "--until-stdin-ends"]
         return trio.run(supervise_command, command, options.restart_sec, options.memory_max, _log)
     return trio.run(_run, settings, options.until_stdin_ends)
+
+
+def _find_obstacle(*, limits_memory: bool) -> str:
+    """Return why the daemon cannot run on this system, or an empty string."""
+    if not CAN_LOCK:
+        return "this system has no POSIX file locks, which the daemon needs: run it on Linux, or in WSL on Windows"
+    if limits_memory and not Path("/proc/self/statm").exists():
+        return "--memory-max needs the /proc file system of Linux: leave the option out"
+    try:
+        trio.run(trio.lowlevel.checkpoint)
+    except (AttributeError, OSError) as error:  # epoll or kqueue is missing, or was replaced
+        return f"trio cannot start its event loop on this system: {error}"
+    return ""
 
 
 async def _run(settings: Settings, until_stdin_ends: bool) -> int:  # trio.run passes no keywords

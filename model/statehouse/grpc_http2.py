@@ -44,7 +44,13 @@ FRAME = 16384
 """Bytes of the largest frame that is accepted and, unless the other side allows more, sent: the smallest limit that there is."""
 
 HEADER_LIMIT = 16384
-"""Bytes of a header block, and of the fields in it."""
+"""Bytes of the header fields of one call, counted as in RFC 9113 section 6.5.2.  Larger fields fail that call only."""
+
+BLOCK_LIMIT = 1 << 20
+"""Bytes of a header block, and of the fields in it, that end the connection.
+
+Even the block of a refused call must be decoded, because it updates the compression table that all streams share.
+"""
 
 STREAMS = 100
 """Calls that a client may have open at once."""
@@ -67,6 +73,11 @@ class Fields:
     stream: int
     fields: Mapping[bytes, bytes]
     ended: bool
+
+    @property
+    def oversized(self) -> bool:
+        """Whether the fields exceed `HEADER_LIMIT`."""
+        return sum(len(name) + len(value) + 32 for name, value in self.fields.items()) > HEADER_LIMIT
 
 
 @dataclass(slots=True)
@@ -112,7 +123,7 @@ class _Stream:
 
     room: int
     """Bytes that the other side still takes."""
-    granted: int = WINDOW
+    granted: int
     """Bytes that it may still send."""
     waiting: bytearray | None = None
     """Data that found no room."""
@@ -148,9 +159,9 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes | bytearray = b"")
 
 
 class Http2:
-    """One side of a connection."""
+    """One side of a connection.  `window` is the number of bytes that the other side may send ahead in each stream."""
 
-    def __init__(self, *, client: bool) -> None:
+    def __init__(self, *, client: bool, window: int = WINDOW) -> None:
         self.out = bytearray()
         """What is to be sent; whoever sends it takes it away."""
         self.over = ""
@@ -158,6 +169,7 @@ class Http2:
         self.begun = False
         """Whether the other side has said that it speaks HTTP/2."""
         self._client = client
+        self._window = window
         self._buffer = b""
         self._streams: dict[int, _Stream] = {}
         self._last = 0
@@ -168,11 +180,11 @@ class Http2:
         self._stream_room = 65535
         self._frame = FRAME
         self._block: tuple[int, int, bytes] | None = None
-        self._decoder = Decoder(HEADER_LIMIT)
+        self._decoder = Decoder(BLOCK_LIMIT)
         self._forget_table = False
         self._table: tuple[object, int] = (None, 0)
         self._known: dict[bytes, Mapping[bytes, bytes]] = {}
-        settings = [(INITIAL_WINDOW_SIZE, WINDOW), (MAX_HEADER_LIST_SIZE, HEADER_LIMIT)]
+        settings = [(INITIAL_WINDOW_SIZE, window), (MAX_HEADER_LIST_SIZE, HEADER_LIMIT)]
         settings.append((ENABLE_PUSH, 0) if client else (MAX_CONCURRENT_STREAMS, STREAMS))
         self.out += (PREFACE if client else b"") + _frame(SETTINGS, 0, 0, b"".join(_setting.pack(*one) for one in settings))
         self._grant(0, CONNECTION_WINDOW - 65535)
@@ -183,7 +195,7 @@ class Http2:
         """Open a stream with header fields (`fields_block`) and its whole body; returns its number."""
         stream = self._next
         self._next += 2
-        state = self._streams[stream] = _Stream(self._stream_room)
+        state = self._streams[stream] = _Stream(self._stream_room, self._window)
         size = len(body)
         if size <= self._frame and size <= state.room and size <= self._room and not self._forget_table:
             self._room -= size
@@ -467,9 +479,9 @@ class Http2:
             self.reset(stream, FLOW_CONTROL_ERROR)
             events.append(Reset(stream, FLOW_CONTROL_ERROR))
             return
-        if state.granted < WINDOW // 2 and not ended:
-            self._grant(stream, WINDOW - state.granted)
-            state.granted = WINDOW
+        if state.granted < self._window // 2 and not ended:
+            self._grant(stream, self._window - state.granted)
+            state.granted = self._window
         if ended:
             self._remote_end(stream, state)
         events.append(Data(stream, data, ended))
@@ -480,8 +492,8 @@ class Http2:
             del self._streams[stream]
 
     def _take_block(self, flags: int, stream: int, first: int, block: bytes, events: list[Event]) -> None:
-        if len(block) > HEADER_LIMIT:
-            raise _Broken(ENHANCE_YOUR_CALM, f"a header block has more than {HEADER_LIMIT} bytes")
+        if len(block) > BLOCK_LIMIT:
+            raise _Broken(ENHANCE_YOUR_CALM, f"a header block has more than {BLOCK_LIMIT} bytes")
         if not flags & END_HEADERS:
             self._block = stream, first, block
             return
@@ -494,7 +506,7 @@ class Http2:
             if self._leaving:
                 return  # it is above the last one that GOAWAY named, so the client knows that nobody looks at it
             self._last = stream
-            state = self._streams[stream] = _Stream(self._stream_room)
+            state = self._streams[stream] = _Stream(self._stream_room, self._window)
             if len(self._streams) > STREAMS:
                 self.reset(stream, REFUSED_STREAM)
                 return
@@ -527,8 +539,8 @@ class Http2:
         if table[0] is not self._table[0] or table[1] != self._table[1] or len(self._known) >= 100:
             self._table = table
             self._known.clear()
-        elif block[:1] and not 0x20 <= block[0] < 0x40:  # a change of the table's size must be carried out each time
-            self._known[block] = fields
+        elif block[:1] and not 0x20 <= block[0] < 0x40 and len(block) + sum(map(len, fields.values())) <= 2 * HEADER_LIMIT:
+            self._known[block] = fields  # but a change of the table's size must be carried out each time, and large blocks take memory
         return fields
 
     def _take_window(self, stream: int, payload: bytes) -> None:

@@ -1,11 +1,12 @@
 """A gRPC server on trio, on real sockets or those of a simulated host.
 
-A method is a function from the bytes of a request to those of the answer.  Three kinds differ in what may happen meanwhile:
+A method is a function from the bytes of a request to those of the answer.  Four kinds differ in what may happen meanwhile:
 
 - `Prompt` methods answer at once, in the order in which requests came, and cost no task;
 - `Lasting` ones begin something that goes on to its end even if the caller has vanished or has no more time, and answer when it has ended;
   they have no task either;
-- `Streaming` ones answer with several messages, made as fast as the caller takes them, and stop with him.
+- `Streaming` ones answer with several messages, made as fast as the caller takes them, and stop with him;
+- `Duplex` ones answer each message of a stream of requests at once.
 
 Each connection has one task, which reads, carries out and writes.  So a client that does not read its answers is not listened to either,
 and keeps nobody else waiting; one that says nothing for a while is asked whether it is still there.
@@ -20,15 +21,16 @@ import socket
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
+from functools import partial
 from math import inf
 from typing import TypeAlias
 
 import trio
 
-from .grpc_http2 import Data, Fields, Http2, Reset, fields_block
+from .grpc_http2 import HEADER_LIMIT, Data, Fields, Http2, Reset, fields_block
 from .grpc_status import MESSAGE_LIMIT, RpcError, Status, frame, read_message, read_timeout, trailers_of
 
-__all__ = ["Lasting", "Method", "Prompt", "Reply", "Server", "Streaming"]
+__all__ = ["Duplex", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming", "Wakeup"]
 
 
 Reply: TypeAlias = Callable[[bytes | Exception], None]
@@ -51,12 +53,20 @@ class Lasting:
 
 @dataclass(frozen=True, slots=True)
 class Streaming:
-    """Answers with any number of messages."""
+    """Answers with any number of messages.  Set `eager` if the next message may take long, so that each is sent at once."""
 
     answer: Callable[[bytes], AsyncGenerator[bytes, None]]
+    eager: bool = False
 
 
-Method: TypeAlias = Prompt | Lasting | Streaming
+@dataclass(frozen=True, slots=True)
+class Duplex:
+    """Answers each message of a request stream with one message, until the client ends the stream."""
+
+    answer: Callable[[bytes], bytes]
+
+
+Method: TypeAlias = Prompt | Lasting | Streaming | Duplex
 
 SILENCE = 60.0
 """Seconds without a byte after which a client is asked for a sign of life."""
@@ -70,6 +80,8 @@ CHUNK = 32768
 
 UNFINISHED = 16_000_000
 """Bytes that a connection may have in requests that are not complete."""
+
+_TOO_MUCH = f"this connection has {UNFINISHED} bytes in unfinished requests"
 
 _TOO_MANY = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 """Errors after which a connection waits to be accepted still."""
@@ -87,7 +99,29 @@ class _Call:
     deadline: float
     body: bytearray = field(default_factory=bytearray)
     began: bool = False
+    """Whether the whole request has arrived."""
+    duplex: bool = False
     scope: trio.CancelScope | None = None
+    """Set when a streamed response has started."""
+
+
+class Wakeup:
+    """Lets the streams of one connection wait for input from their client, which may have opened a flow-control window."""
+
+    def __init__(self) -> None:
+        self._event: trio.Event | None = None
+
+    async def wait(self) -> None:
+        """Wait for the next call of `notify_all`."""
+        if self._event is None:
+            self._event = trio.Event()
+        await self._event.wait()
+
+    def notify_all(self) -> None:
+        """Wake every waiting task."""
+        if self._event is not None:
+            self._event.set()
+            self._event = None
 
 
 class Server:
@@ -99,6 +133,8 @@ class Server:
 
     portion = CHUNK
     """Bytes of a streamed answer that are written at once, and that may wait for a slow reader."""
+
+    wakeup_type = Wakeup
 
     def __init__(self, methods: Mapping[str, Method], explain: Callable[[Exception], RpcError | None], log: Callable[[str], None]) -> None:
         self.methods = {path.encode("ascii"): method for path, method in methods.items()}
@@ -220,7 +256,7 @@ class _Connection:
         """Whether what came is being carried out: what is to be written then is written after it, all at once."""
         self._gone = False
         self._ended = False
-        self._room = trio.Event()
+        self._input = server.wakeup_type()
 
     async def run(self) -> None:
         """Serve the client until it leaves, breaks the protocol, or has no more to expect."""
@@ -251,7 +287,7 @@ class _Connection:
                         elif type(event) is Reset:
                             self._forget(event.stream)
                     self._busy = False
-                    self._room.set()
+                    self._input.notify_all()
                     self.push()
                 self._nursery.cancel_scope.cancel()
         self._ended = True
@@ -316,7 +352,11 @@ class _Connection:
             self.http.finish(event.stream, fields_block([(b":status", b"415")]))
             return
         call = self._calls[event.stream] = _Call(event.stream, fields.get(b":path", b""), inf)
-        if call.path not in self._server.methods:
+        if event.oversized:
+            self._fail(call, RpcError(Status.RESOURCE_EXHAUSTED, f"the call has more than {HEADER_LIMIT} bytes of metadata"))
+            return
+        method = self._server.methods.get(call.path)
+        if method is None:
             self._fail(call, RpcError(Status.UNIMPLEMENTED, f"there is no method {call.path.decode('latin-1')}"))
             return
         try:
@@ -326,14 +366,21 @@ class _Connection:
             return
         if timeout is not None:
             call.deadline = trio.current_time() + timeout
+        if type(method) is Duplex:
+            self._nursery.start_soon(self._stream_answer, call, partial(self._answer_each, call, method), True)
+            call.duplex = True
+            self._server.expire_at(call.deadline)
         if event.ended:
             self._data(Data(event.stream, b"", ended=True))
-        elif timeout is None:
+        elif timeout is None and not call.duplex:
             self._usual = fields
 
     def _data(self, event: Data) -> None:
         call = self._calls.get(event.stream)
         if call is None or call.began:
+            return
+        if call.duplex:
+            self._buffer_requests(call, event)
             return
         body: bytes | bytearray = event.data
         if call.body or not event.ended:
@@ -357,11 +404,32 @@ class _Connection:
         found = read_message(body, MESSAGE_LIMIT)
         if not ended:
             if self._unfinished > UNFINISHED:
-                raise RpcError(Status.RESOURCE_EXHAUSTED, f"this connection has {UNFINISHED} bytes in unfinished requests")
+                raise RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH)
             return None
         if found is None or found[1] != len(body):
             raise RpcError(Status.INTERNAL, "the request is not exactly one message")
         return found[0]
+
+    def _buffer_requests(self, call: _Call, event: Data) -> None:
+        """Keep the data of a duplex call for its task, which answers only as fast as the client reads."""
+        call.body += event.data
+        call.began = event.ended
+        self._unfinished += len(event.data)
+        if self._unfinished > UNFINISHED:
+            self._fail(call, RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH))
+
+    async def _answer_each(self, call: _Call, method: Duplex) -> AsyncGenerator[bytes, None]:
+        while call.body or not call.began:
+            found = read_message(call.body, MESSAGE_LIMIT)
+            if found is not None:
+                request, end = found
+                del call.body[:end]
+                self._unfinished -= end
+                yield method.answer(request)
+            elif call.began:
+                raise RpcError(Status.INTERNAL, "the stream of requests ends within a message")
+            else:
+                await self._input.wait()
 
     def _begin(self, call: _Call, method: Method, request: bytes) -> None:
         if type(method) is Prompt:
@@ -383,7 +451,7 @@ class _Connection:
             except Exception as error:  # noqa: BLE001
                 self._fail(call, self._told(call, error))
         elif type(method) is Streaming:
-            self._nursery.start_soon(self._stream_answer, call, method.answer, request)
+            self._nursery.start_soon(self._stream_answer, call, partial(method.answer, request), method.eager)
 
     async def _make(self, call: _Call, answer: Callable[[], bytes]) -> None:
         try:
@@ -400,18 +468,23 @@ class _Connection:
             self._answer(call, answer)
         self.push()
 
-    async def _stream_answer(self, call: _Call, method: Callable[[bytes], AsyncGenerator[bytes, None]], request: bytes) -> None:
+    async def _stream_answer(self, call: _Call, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
+        """Send the messages of a generator.  With `eager` each is sent at once, and otherwise they gather to a portion."""
         http, stream, portion = self.http, call.stream, self._server.portion
+        if stream not in self._calls:  # it was reset, or has failed, before this task started
+            return
         with trio.CancelScope() as call.scope:
             http.send_fields(stream, _HEADERS)
             try:
-                async with aclosing(method(request)) as messages:
+                async with aclosing(start()) as messages:
                     async for message in messages:
                         http.send(stream, frame(message))
+                        if eager:
+                            self.push()
                         while len(http.out) > portion or http.waiting(stream) > portion:
                             await self._progress()
             except Exception as error:  # noqa: BLE001
-                self._fail(call, self._told(call, error), begun=True)
+                self._fail(call, self._told(call, error))
             else:
                 self._forget(stream)
                 http.finish(stream, _DONE)
@@ -422,11 +495,10 @@ class _Connection:
         if self.http.out:
             await self.flush()
         else:
-            self._room = trio.Event()
-            await self._room.wait()
+            await self._input.wait()
 
     def _told(self, call: _Call, error: Exception) -> RpcError:
-        told = self._server.explain(error)
+        told = error if isinstance(error, RpcError) else self._server.explain(error)
         if told is not None:
             return told
         self._server.log(f"defect: {call.path.decode('latin-1')} failed: {type(error).__name__}: {error}")
@@ -436,10 +508,10 @@ class _Connection:
         if self._calls.pop(call.stream, None) is not None:
             self.http.answer(call.stream, _HEADERS, frame(answer), _DONE)
 
-    def _fail(self, call: _Call, error: RpcError, *, begun: bool = False) -> None:
+    def _fail(self, call: _Call, error: RpcError) -> None:
         if call.stream in self._calls:
             self._forget(call.stream)
-            self.http.finish(call.stream, (b"" if begun else _HEADERS) + fields_block(trailers_of(error)))
+            self.http.finish(call.stream, (_HEADERS if call.scope is None else b"") + fields_block(trailers_of(error)))
 
     def _forget(self, stream: int) -> None:
         """Nobody waits for this call any more."""
@@ -455,9 +527,8 @@ class _Connection:
         soonest = inf
         for call in tuple(self._calls.values()):
             if call.deadline <= now:
-                begun = call.scope is not None
-                self._fail(call, RpcError(Status.DEADLINE_EXCEEDED, "the time that the caller gave is over"), begun=begun)
-            elif call.began:
+                self._fail(call, RpcError(Status.DEADLINE_EXCEEDED, "the time that the caller gave is over"))
+            elif call.began or call.duplex:
                 soonest = min(soonest, call.deadline)
         self.push()
         return soonest

@@ -8,13 +8,14 @@ from enum import IntEnum
 from types import MappingProxyType
 from urllib.parse import unquote_to_bytes
 
-__all__ = ["MESSAGE_LIMIT", "RpcError", "Status", "frame", "read_message", "read_status", "read_timeout", "timeout_field", "trailers_of"]
+__all__ = ["MESSAGE_LIMIT", "RESPONSE_LIMIT", "RpcError", "Status"]
+__all__ += ["frame", "read_message", "read_status", "read_timeout", "timeout_field", "trailers_of"]
+
+RESPONSE_LIMIT = 4 * 2**20
+"""Bytes of the largest message that gRPC clients accept by default.  The public Statehouse client cannot raise this limit."""
 
 MESSAGE_LIMIT = 4_000_000
-"""Bytes of a request's message.
-
-Other clients accept answers of 4 MiB unless told otherwise, and what was written with one request should fit into one answer.
-"""
+"""Bytes of a request's message.  A value that was written with one request should fit into one response."""
 
 
 class Status(IntEnum):
@@ -120,7 +121,8 @@ def read_message(body: bytes | bytearray, limit: int, *, start: int = 0) -> tupl
     if len(body) < start + 5:
         return None
     if body[start]:
-        raise RpcError(Status.UNIMPLEMENTED, "the message is compressed: only grpc-encoding identity is understood here")
+        reason = "the message is compressed: only grpc-encoding identity is understood here"
+        raise RpcError(Status.UNIMPLEMENTED, reason, {"grpc-accept-encoding": "identity"})
     size = int.from_bytes(body[start + 1 : start + 5], "big")
     if size > limit:
         raise RpcError(Status.RESOURCE_EXHAUSTED, f"the message has {size} bytes, and {limit} are allowed")

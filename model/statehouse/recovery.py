@@ -11,7 +11,6 @@ Nothing but the storage's own repairs changes a file, so a start that is interru
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import re
 from collections.abc import Callable
@@ -19,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
 
-from ..wal.ordinary import read_file
+from ..wal.ordinary import read_file, try_lock
 from .records import Records
 from .snapshots import Snapshots
 from .storage import MARK, DamageError, DirectoryError, Storage
@@ -80,13 +79,11 @@ class DirectoryLock:
         self._directory.mkdir(parents=True, exist_ok=True)
         self._check()
         self._descriptor = os.open(self._directory / "lock", os.O_RDWR | os.O_CREAT, 0o600)
-        try:
-            fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not try_lock(self._descriptor):
             self.release()
             raise DirectoryError(
                 f"the data directory {self._directory} is in use by another statehoused: stop that one, or set STATEHOUSE_DATA_DIR"
-            ) from None
+            )
 
     def release(self) -> None:
         """Free it."""

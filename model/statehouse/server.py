@@ -10,12 +10,13 @@ from __future__ import annotations
 import socket
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
+from functools import partial
 from typing import Any, TypeVar
 
 import trio
 
 from . import messages as m
-from .apply import PATH, decode_apply
+from .apply import PATH, check_readable, decode_apply
 from .engine import (
     AlreadyCommitted,
     Engine,
@@ -31,8 +32,10 @@ from .engine import (
     UnknownOutcomeError,
 )
 from .grpc_address import AddressError, split_address
+from .grpc_health import Health
+from .grpc_reflection import build_reflection_methods
 from .grpc_server import CHUNK, Lasting, Method, Prompt, Reply, Server, Streaming
-from .grpc_status import RpcError, Status
+from .grpc_status import RESPONSE_LIMIT, RpcError, Status
 from .messages import COMMIT_TS, ERROR, SERVICE
 from .records import DEFAULT_NAMESPACE, InvalidValueError, state_of
 from .storage import DamageError
@@ -81,6 +84,10 @@ def _prompt(request_type: type[R], answer: Callable[[R], object]) -> Prompt:
 class Service:
     """All methods, on an engine."""
 
+    server_type = Server
+    event_limit = RESPONSE_LIMIT
+    """Bytes of one message of a replay.  A larger commit is sent in several."""
+
     def __init__(self, engine: Engine, *, version: str = "", git_sha: str = "") -> None:
         self.engine = engine
         self._version = m.VersionResponse(version, git_sha)
@@ -93,7 +100,7 @@ class Service:
             "Health": _prompt(m.Empty, lambda _: m.HealthResponse("ok")),
             "Version": _prompt(m.Empty, lambda _: self._version),
             "BeginTransaction": _prompt(m.BeginRequest, lambda asked: m.BeginResponse(self.engine.begin(asked.timeout_ms))),
-            "Write": _prompt(m.WriteRequest, self._write),
+            "Write": Prompt(self._write),
             "Delete": _prompt(m.DeleteRequest, self._delete),
             "Commit": Lasting(self._commit),
             "Abort": _prompt(m.AbortRequest, self._abort),
@@ -106,9 +113,12 @@ class Service:
         paths = {f"/{SERVICE}/{name}": method for name, method in methods.items()}
         return {**paths, PATH: Lasting(self._apply)}
 
-    def _write(self, asked: m.WriteRequest) -> m.Empty:
-        self.engine.write(asked.txn_id, _record(asked), {} if asked.value is None else asked.value)
-        return m.Empty()
+    def _write(self, data: bytes) -> bytes:
+        asked = m.decode(m.WriteRequest, data)
+        value = {} if asked.value is None else asked.value
+        check_readable(asked.txn_id, asked.key, value, len(data))
+        self.engine.write(asked.txn_id, _record(asked), value)
+        return m.encode(m.Empty())
 
     def _delete(self, asked: m.DeleteRequest) -> m.Empty:
         self.engine.delete(asked.txn_id, _record(asked))
@@ -170,7 +180,9 @@ class Service:
         async with aclosing(self.engine.replay(asked.namespace, asked.agent_id, asked.start_ts, asked.end_ts)) as events:
             async for event in events:
                 found = m.ReplayEvent(event.txn_id, event.commit_ts, [m.Operation(*operation) for operation in event.operations])
-                yield await trio.to_thread.run_sync(m.encode, found) if event.size > LARGE else m.encode(found)
+                encode = partial(m.encode_event_parts, found, self.event_limit)
+                for part in await trio.to_thread.run_sync(encode) if event.size > LARGE else encode():
+                    yield part
 
 
 def _record(asked: Any) -> RecordKey:
@@ -219,7 +231,8 @@ async def serve(
     portion: int = CHUNK,
 ) -> None:
     """Serve until `stop`, and then until what was begun is answered.  `portion` is how many bytes of a stream are sent at once."""
-    server = Server(service.methods(), explain, log)
+    stop = trio.Event() if stop is None else stop
+    server = service.server_type(service.methods() | Health([SERVICE], stop).methods() | build_reflection_methods(), explain, log)
     server.portion = portion
     service.engine.is_alone = server.has_one_call
     await server.serve(listeners, stop=stop)

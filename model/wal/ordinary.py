@@ -5,12 +5,42 @@ All functions block.
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-__all__ = ["Directory", "read_file", "replace_ordinary", "sync_directory"]
+try:
+    import fcntl
+except ImportError:
+    CAN_LOCK = False
+else:
+    CAN_LOCK = True
+
+__all__ = ["CAN_LOCK", "Directory", "read_file", "replace_ordinary", "sync_data", "sync_directory", "try_lock", "write_at"]
+
+
+def try_lock(descriptor: int) -> bool:
+    """Lock an open file until it is closed.  Return False if another descriptor holds the lock.
+
+    Raises:
+        OSError: the file cannot be locked, as on Windows.
+    """
+    if not CAN_LOCK:
+        raise OSError(errno.ENOSYS, "this system has no POSIX file locks")
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        if error.errno in (errno.EWOULDBLOCK, errno.EACCES):
+            return False
+        raise
+    return True
+
+
+def sync_data(descriptor: int) -> None:
+    """Make the content of a file durable.  macOS has no `fdatasync`."""
+    getattr(os, "fdatasync", os.fsync)(descriptor)
 
 
 def sync_directory(path: Path) -> None:
@@ -103,7 +133,7 @@ class Directory:
 
     def sync(self, name: str) -> None:
         """Make the content durable."""
-        os.fdatasync(self._descriptor(name))
+        sync_data(self._descriptor(name))
 
     def rename(self, name: str, new: str) -> None:
         """Give a file another name."""

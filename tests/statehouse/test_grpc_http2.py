@@ -150,9 +150,9 @@ BROKEN_LATER = {
     "padding beyond the frame": (frame(1, 0xD, 1, b"\xff" + BLOCK), "more padding"),
     "a header block cut by another frame": (frame(1, 1, 1, BLOCK[:5]) + frame(6, 0, 0, bytes(8)), "within a header block"),
     "the rest of no header block": (frame(9, 4, 1, BLOCK), "not begun"),
-    "an endless header block": (frame(1, 1, 1, bytes(16000)) + frame(9, 0, 1, bytes(16000)), "more than 16384 bytes"),
+    "an endless header block": (frame(1, 1, 1, bytes(16000)) + frame(9, 0, 1, bytes(16000)) * 70, "more than 1048576 bytes"),
     "a compression that means nothing": (frame(1, 5, 1, b"\xff\xff\xff\xff\x0f"), "cannot be read"),
-    "a header bomb": (frame(1, 5, 1, b"\x40\x01a\x7f\x81\x1e" + b"b" * 4000 + b"\xbe" * 5000), "cannot be read"),
+    "a header bomb": (frame(1, 5, 1, b"\x40\x01a\x7f\x81\x1e" + b"b" * 3968 + b"\xbe" * 5000), "cannot be read"),
     "a window that grows by nothing": (frame(8, 0, 0, bytes(4)), "grows by 0"),
     "a window that overflows": (frame(8, 0, 0, b"\x7f\xff\xff\xff"), "grows by"),
     "settings of a strange length": (frame(4, 0, 0, b"x"), "strange length"),
@@ -169,6 +169,14 @@ def test_what_breaks_the_protocol_ends_the_connection_with_a_reason(what: str) -
     assert reason in ours.over
     assert ours.over.encode() in take(ours)
     assert ours.receive(frame(6, 0, 0, bytes(8))) == []
+
+
+def test_oversized_fields_reach_their_stream_and_keep_the_table_in_step() -> None:
+    ours, theirs = Http2(client=False), library(client=True)
+    theirs.send_headers(1, [*REQUEST, (b"x-large", b"x" * 20_000), (b"x-small", b"kept")], end_stream=True)
+    theirs.send_headers(3, [*REQUEST, (b"x-small", b"kept")], end_stream=True)
+    seen = [event for event in settle(ours, theirs)[0] if isinstance(event, Fields)]
+    assert [(event.oversized, event.fields[b"x-small"]) for event in seen] == [(True, b"kept"), (False, b"kept")]
 
 
 def test_more_streams_than_allowed_are_refused_and_a_reset_makes_room() -> None:

@@ -143,7 +143,7 @@ WRONG = {
     "a compressed message": ("Health", b"\1\0\0\0\0", (), Status.UNIMPLEMENTED, "compressed"),
     "no message": ("Health", b"", (), Status.INTERNAL, "exactly one message"),
     "two messages": ("Health", frame(b"") * 2, (), Status.INTERNAL, "exactly one message"),
-    "bytes that are no message": ("Commit", frame(b"\x0a\xff"), (), Status.INVALID_ARGUMENT, "ends within a number"),
+    "bytes that are no message": ("Commit", frame(b"\x0a\xff"), (), Status.INVALID_ARGUMENT, "not a valid CommitRequest"),
     "a strange deadline": ("Health", frame(b""), ((b"grpc-timeout", b"soon"),), Status.INVALID_ARGUMENT, "no time"),
 }
 
@@ -167,6 +167,12 @@ def test_a_wrong_call_ends_with_a_status_and_the_next_one_on_the_connection_is_a
     assert isinstance(told, tuple)
     assert told[0] == status
     assert said in told[1]
+
+
+def test_a_compressed_message_is_answered_with_the_accepted_encodings() -> None:
+    with pytest.raises(RpcError) as raised:
+        read_message(b"\1\0\0\0\0", 10)
+    assert (b"grpc-accept-encoding", b"identity") in trailers_of(raised.value)
 
 
 def test_the_same_clients_make_the_same_run() -> None:

@@ -21,6 +21,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
         return int(ended.code or 0)
+    from ...wal.ordinary import CAN_LOCK  # noqa: PLC0415  # `--help` does not need it
+
+    if not CAN_LOCK:
+        return _complain("this system has no POSIX file locks, which an index needs: run it on Linux, or in WSL on Windows")
     try:
         from ..errors import ShardexError  # noqa: PLC0415
         from . import work  # noqa: PLC0415  # takes numpy, which `--help` does not need
