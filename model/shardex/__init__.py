@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from .postings import Posting
     from .recovery import CrashRecovery, RecoveryStatistics
     from .search import Found
+    from .verification import Verification, Verifier
 
 __all__ = [
     "BusyError",
@@ -41,6 +42,8 @@ __all__ = [
     "Stats",
     "StorageError",
     "UnknownOutcomeError",
+    "Verification",
+    "Verifier",
 ]
 
 _LATER = {
@@ -50,6 +53,8 @@ _LATER = {
     "RecoveryStatistics": "recovery",
     "Shardex": "index",
     "Stats": "index",
+    "Verification": "verification",
+    "Verifier": "verification",
 }
 """Names by the module that has them.  These need numpy; without it the scenario can be listed, and the command says what is missing."""
 

@@ -4,6 +4,7 @@
 `manifest`, `.copy`         which shards there are, and up to which transaction they hold everything
 `shards/G-N.shard`          postings, written by the G-th flush; never changed
 `log/`                      transactions that are not in shards yet
+`log.end`                   how far the log has reached; see `wal/end_mark.py`
 `damaged/`                  copies of files that a recovery has given up
 `lock`                      who writes; see `lock.py`
 ==========================  ==========================================================================================================
@@ -22,7 +23,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -32,7 +33,9 @@ import msgspec
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from ..wal.reading import read_records
+from ..wal.end_mark import End
+from ..wal.examining import read_log
+from ..wal.reading import find_segments
 from ..wal.report import DamageError as LogDamageError
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
@@ -40,6 +43,7 @@ from .changes import Changes
 from .errors import DamageError, DirectoryError, InputError, ShardexError, StorageError, UnknownOutcomeError
 from .flushing import Flush
 from .lock import Lock
+from .log_checks import build_refusal, find_damage, find_losses, open_mark
 from .manifest import FILES, Lost, Manifest, is_written, read_manifest, write_manifest
 from .postings import Posting, Rows, Transaction, as_documents, as_vectors
 from .replay import LOG, SHARDS, Progress, Replay
@@ -90,6 +94,7 @@ class Shardex:
     def _begin(self, replay: Replay) -> Self:
         """Go on from what a replay has found."""
         self.replayed, self.skipped = replay.replayed, replay.skipped
+        self.given_up = tuple(replay.given_up)
         self._number, self._lost, self._view = replay.number, tuple(replay.lost), replay.view
         return self
 
@@ -109,6 +114,11 @@ class Shardex:
             try:
                 if any((directory / name).exists() for name in FILES):
                     raise DirectoryError(f"there is an index in {directory} already: open it, or choose another directory")
+                if any((directory / SHARDS).glob("*.shard")):
+                    raise DirectoryError(f"{directory} has the shards of an index that lost its manifest: restore that, or remove them")
+                if not find_segments(directory / LOG):  # so that a crash before the first segment does not look like its loss
+                    with closing(open_mark(directory)) as mark:
+                        mark.save(End())
                 write_manifest(directory, Manifest(config or Config()))
             finally:
                 lock.release()
@@ -141,11 +151,16 @@ class Shardex:
             manifest, wrong = read_manifest(directory)
             if wrong:
                 write_manifest(directory, manifest)
-            reading = partial(progress, "read the log") if progress else None
-            log = cls.log_type.open(directory / LOG, segment_size=manifest.config.segment_size, strict=strict, progress=reading)
-            index = cls(directory, manifest, lock, log)
+            index = cls(directory, manifest, lock, None)
             index._progress = progress
             replay = cls.replay_type(directory, manifest, index._changes, strict=strict, progress=progress)
+            log = index._log = cls.log_type.open(
+                directory / LOG,
+                segment_size=manifest.config.segment_size,
+                progress=partial(progress, "read the log") if progress else None,
+                accept=partial(index._accept_log, replay),
+                mark=open_mark(directory),
+            )
             if not strict:
                 replay.drop_damaged()
             replay.run(log)
@@ -156,13 +171,20 @@ class Shardex:
                 with suppress(OSError):
                     log.close()
             if lock is not None:
-                lock.release(good=False)
+                lock.restore()
             if isinstance(error, OSError):
                 raise explained(directory, error) from error
             if isinstance(error, LogDamageError):
-                raise DamageError(_advised(error)) from error
+                raise DamageError(str(error)) from error
             raise
         return index
+
+    def _accept_log(self, replay: Replay, log: SegmentedLog) -> None:
+        """Check a log before opening changes it.  A lost end is saved in the manifest first, because a new segment will cover it."""
+        if any(not lost.last for lost in replay.check(log.report)) and tuple(replay.lost) != self.manifest.lost:
+            self._generation += 1
+            self.manifest = msgspec.structs.replace(self.manifest, generation=self._generation, lost=tuple(replay.lost))
+            write_manifest(self.directory, self.manifest)
 
     @classmethod
     def _watching(cls, directory: Path) -> Self:
@@ -173,9 +195,15 @@ class Shardex:
             index = cls(directory, manifest, None, None)
             try:
                 replay = cls.replay_type(directory, manifest, index._changes, strict=True)
-                replay.take_in(read_records(directory / LOG, manifest.sequence))
+                report, records = read_log(directory / LOG, open_mark(directory), manifest.sequence)
+                if lost := find_losses(manifest, find_damage(directory, manifest, report)):
+                    failure = build_refusal(lost)
+                else:
+                    replay.take_in(records)
             except (DamageError, OSError) as error:
                 failure = error
+            except LogDamageError as error:
+                failure = DamageError(str(error))
             before, (manifest, _) = manifest, read_manifest(directory)
             if manifest.generation == before.generation:
                 if failure is None:
@@ -431,14 +459,6 @@ class Shardex:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.close()
-
-
-def _advised(error: LogDamageError) -> str:
-    """What is wrong with a log, and what to do."""
-    if not error.damaged:
-        return str(error)
-    more = f" ({len(error.damaged) - 1} more places are damaged)" if len(error.damaged) > 1 else ""
-    return f"{error.damaged[0]}{more}: restore it from a copy, or save the rest with `shardex recover`"
 
 
 def explained(directory: Path, error: OSError) -> ShardexError:

@@ -42,18 +42,25 @@ class Lock:
             raise
 
     def _say(self, work: str) -> None:
-        words = work.encode().ljust(16) if work else bytes(16)
+        words = work.encode("ascii", "replace").ljust(16) if work else bytes(16)
         os.pwrite(self._descriptor, words, 0)
         os.fsync(self._descriptor)
 
     def release(self, *, good: bool = True) -> None:
         """Let others have it.  `good`: nothing is left to be done."""
+        self._unlock("" if good else None)
+
+    def restore(self) -> None:
+        """Release the lock and leave the file as it was found.  A refused attempt is no crash, and must not hide an earlier one."""
+        self._unlock(self.found)
+
+    def _unlock(self, words: str | None) -> None:
         if self._descriptor >= 0:
             descriptor = self._descriptor
             try:
-                if good:
+                if words is not None:
                     with suppress(OSError):  # then it looks like a crash, which costs whoever comes next a look
-                        self._say("")
+                        self._say(words)
             finally:
                 self._descriptor = -1
                 os.close(descriptor)

@@ -16,7 +16,7 @@ from ..wal.ordinary import read_file, replace_ordinary
 from .errors import DamageError, DirectoryError, StorageError
 from .settings import Config
 
-__all__ = ["FILES", "Entry", "Lost", "Manifest", "is_written", "read_manifest", "write_manifest"]
+__all__ = ["FILES", "Entry", "Lost", "Manifest", "check_manifests", "is_written", "read_manifest", "write_manifest"]
 
 FILES = ("manifest", "manifest.copy")
 VERSION = 1
@@ -122,6 +122,13 @@ def read_manifest(directory: Path) -> tuple[Manifest, tuple[str, ...]]:
         DamageError: both files are damaged.
         StorageError: the disk does not give them.
     """
+    manifest, damaged, interrupted = check_manifests(directory)
+    stale = (f"{directory / FILES[1]} is of another generation: a crash came between the two",) if interrupted else ()
+    return manifest, damaged + stale
+
+
+def check_manifests(directory: Path) -> tuple[Manifest, tuple[str, ...], bool]:
+    """Return the latest manifest, the damage to either file, and whether a write stopped between the two.  Raises as `read_manifest`."""
     found: list[Manifest] = []
     wrong = []
     missing = 0
@@ -144,6 +151,4 @@ def read_manifest(directory: Path) -> tuple[Manifest, tuple[str, ...]]:
         raise StorageError(f"{'; '.join(wrong)}: look at the disk")
     if not found:
         raise DamageError(f"{'; '.join(wrong)}: restore one of the two from a copy")
-    if len(found) == len(FILES) and found[0].generation != found[1].generation:
-        wrong.append(f"{directory / FILES[1]} is of another generation: a crash came between the two")
-    return max(found, key=lambda manifest: manifest.generation), tuple(wrong)
+    return max(found, key=lambda manifest: manifest.generation), tuple(wrong), found[0].generation != found[-1].generation

@@ -14,21 +14,19 @@ from pathlib import Path
 from time import perf_counter
 
 import msgspec
-import numpy as np
 
-from ..wal.ordinary import read_file
-from ..wal.reading import find_segments, judge
-from ..wal.segment import survey
-from .errors import DamageError, DirectoryError, ShardexError, StorageError, UnknownOutcomeError
-from .filters import may_hold
+from ..wal.examining import read_log
+from ..wal.reading import find_segments
+from ..wal.report import Damage
+from ..wal.report import DamageError as LogDamageError
+from .errors import DamageError, DirectoryError, StorageError, UnknownOutcomeError
 from .index import Shardex, explained
 from .lock import Lock, left_behind
+from .log_checks import open_mark
 from .manifest import FILES, Lost, Manifest, read_manifest, write_manifest
-from .placement import centroid
-from .postings import Rows
 from .replay import LOG, SHARDS, Progress
-from .search import Part
 from .settings import Config
+from .verification import Verifier, check_shards
 
 __all__ = ["CrashRecovery", "RecoveryStatistics"]
 
@@ -84,17 +82,21 @@ class CrashRecovery:
             if work:
                 found.append(f"a process crashed while it was {work} the index")
             found += self._wrong_manifests()
-            size = 0
-            for segment in reversed(find_segments(self.directory / LOG)):
-                data = read_file(segment.path)
-                damaged = judge(segment, data, survey(data, segment.first, segment.seed, segment.until))
-                found += [f"{damage.file} is damaged: {damage.reason}" for damage in damaged]
-                size += len(data)
-                if size >= LOOK_AT:
-                    break
+            found += [f"{damage.file} is damaged: {damage.reason}" for damage in self._find_recent_damage()]
         except OSError as error:
             raise explained(self.directory, error) from error
+        except LogDamageError as error:  # a newer version wrote it
+            raise DirectoryError(str(error)) from error
         return tuple(found)
+
+    def _find_recent_damage(self) -> tuple[Damage, ...]:
+        size = first = 0
+        for segment in reversed(find_segments(self.directory / LOG)):
+            size += segment.path.stat().st_size
+            if size >= LOOK_AT:
+                first = segment.first
+                break
+        return read_log(self.directory / LOG, open_mark(self.directory), first)[0].damaged
 
     def _wrong_manifests(self) -> tuple[str, ...]:
         try:
@@ -128,13 +130,12 @@ class CrashRecovery:
             return self.index_type.create(self.directory, self.config, progress=progress)
         with self._timed("manifest"):
             self._restore_manifest()
-            known = len(read_manifest(self.directory)[0].lost)
         with self._timed("replay"):
             index = self.index_type.recovered(self.directory, strict=self.strict, progress=progress, work="recovering")
         try:
             report = index.log_report
             done.segments, done.torn = report.segments, str(report.torn or "")
-            done.replayed, done.skipped, done.lost = index.replayed, index.skipped, index.lost[known:]
+            done.replayed, done.skipped, done.lost = index.replayed, index.skipped, index.given_up
             with self._timed("validate"):
                 wrong = self._inconsistencies(index, progress, again=False)
             if wrong and self.strict:
@@ -172,7 +173,7 @@ class CrashRecovery:
                         (self.directory / SHARDS).mkdir(exist_ok=True)
                         write_manifest(self.directory, Manifest(self.config))
                 finally:
-                    lock.release(good=False)
+                    lock.restore()
             except OSError as error:
                 raise explained(self.directory, error) from error
 
@@ -192,41 +193,15 @@ class CrashRecovery:
         Every file is read again.  Each shard must have the postings that its filter and centroid speak of, no posting may be there twice,
         and the last transaction must be that of the log.  What was lost and reported is no inconsistency.
         """
-        return self._inconsistencies(index, progress, again=True)
+        try:
+            log = Verifier(self.directory).check_log(index.manifest)[0]
+        except (OSError, LogDamageError) as error:
+            log = [str(error)]
+        return (*log, *self._inconsistencies(index, progress, again=True))
 
     def _inconsistencies(self, index: Shardex, progress: Progress | None, *, again: bool) -> tuple[str, ...]:
         """The same.  Without `again`, files that the recovery has just read whole, and kept in memory, are not read a second time."""
-        view = index.view
-        found = list(read_manifest(self.directory)[1])
-        keys = [view.fresh().keys()]
-        for number, (part, center) in enumerate(zip(view.parts, view.centroids, strict=True), 1):
-            try:
-                read = part if part.shard.known and not again else Part(part.shard.check(), part.removed)
-                found += _wrong_in(read, center, index.config)
-                keys.append(read.rows().keys())
-            except (ShardexError, OSError) as error:
-                found.append(str(error))
-            if progress:
-                progress("validate", number, len(view.parts))
-        all_keys = np.concatenate(keys)
-        twice = len(all_keys) - len(np.unique(all_keys))
-        if twice:
-            found.append(f"{twice} postings are there twice")
+        found = [*read_manifest(self.directory)[1], *check_shards(index.view, index.config, progress, again=again)]
         if index.transactions < index.manifest.applied:
             found.append(f"the last transaction is {index.transactions}, but shards have {index.manifest.applied}")
         return tuple(found)
-
-
-def _wrong_in(part: Part, center: np.ndarray, config: Config) -> Iterator[str]:
-    """What is wrong with one shard, whose file is whole."""
-    rows: Rows = part.rows()
-    name = part.shard.path
-    if not may_hold(part.shard.filter, rows.documents).all():
-        yield f"{name}: its filter misses documents that it has"
-    lengths = np.einsum("ij,ij->i", rows.vectors, rows.vectors)
-    if not (np.abs(lengths - 1) < 1e-3).all():
-        yield f"{name}: it has vectors whose length is not 1"
-    if len(rows) > config.shard_size:
-        yield f"{name}: it has {len(rows)} postings, and {config.shard_size} are allowed"
-    if len(rows) and part.removed is None and np.abs(centroid(rows.vectors) - center).max() > 1e-3:
-        yield f"{name}: its centroid is not that of its postings"

@@ -12,9 +12,11 @@ from pathlib import Path
 import numpy as np
 
 from ..wal.ordinary import read_file, replace_ordinary
+from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
 from .errors import DamageError
+from .log_checks import LOG, build_refusal, find_damage, find_losses
 from .manifest import Lost, Manifest
 from .postings import Transaction
 from .search import Part, View
@@ -25,12 +27,14 @@ __all__ = ["DAMAGED", "LOG", "SHARDS", "Progress", "Replay"]
 Progress = Callable[[str, int, int], None]
 """Is told a phase, how much of it is done, and how much there is."""
 
-LOG, SHARDS, DAMAGED = "log", "shards", "damaged"
+SHARDS, DAMAGED = "shards", "damaged"
 """Folders of an index."""
 
 
 class Replay:
     """One replay.  `view` is the state so far, `number` its last transaction, `lost` what was given up, now or earlier.
+
+    `given_up` is the part of `lost` that this replay found.
 
     With `strict` damage is refused.  Each rule is a small method: planted bugs override one.
     """
@@ -38,6 +42,7 @@ class Replay:
     def __init__(self, directory: Path, manifest: Manifest, changes: Changes, *, strict: bool, progress: Progress | None = None) -> None:
         self.number = manifest.applied
         self.lost = list(manifest.lost)
+        self.given_up: list[Lost] = []
         self.replayed = 0
         self.skipped = 0
         self._log = directory / LOG
@@ -73,6 +78,7 @@ class Replay:
             except (DamageError, FileNotFoundError) as error:
                 why = "it is missing" if isinstance(error, FileNotFoundError) else str(error).partition(";")[0]
                 self.lost.append(Lost(0, 0, part.alive, str(path), why.removeprefix(f"{path} is damaged: ")))
+                self.given_up.append(self.lost[-1])
                 self._keep(path)
             self._progress("check shards", number + 1, len(self.view.parts))
         self.view = View.of(tuple(parts), self.view.centroids[kept])
@@ -85,20 +91,29 @@ class Replay:
 
     # ---- the log
 
+    def check(self, report: Report) -> list[Lost]:
+        """Note the transactions that a log with this report has lost, and return them.
+
+        Raises:
+            DamageError: the log is damaged, and `strict`.
+        """
+        damaged = find_damage(self._log.parent, self._manifest, report)
+        if damaged and self._strict:
+            raise build_refusal(damaged)
+        losses = find_losses(self._manifest, damaged)
+        for lost in losses:
+            self._give_up(lost)
+        return losses
+
     def run(self, log: SegmentedLog) -> None:
         """Take in a log that was just opened.
 
         Raises:
             DamageError: transactions are missing, and `strict`.
         """
-        for damage in log.report.damaged:
-            self._lose(damage.file, f"at offset {damage.offset}: {damage.reason}", damage.first, damage.last)
+        self.check(log.report)
         first = self._manifest.sequence
         if log.next_sequence < first:
-            why = f"it ends at record {log.next_sequence - 1}, but had reached {first - 1}"
-            if self._strict:
-                raise DamageError(f"{self._log}: {why}; restore it from a copy, or go on without it by `shardex recover`")
-            self._lose(str(self._log), why, first, None)
             log.truncate_before(first)
         self.take_in(log.records(), log.next_sequence - first)
         self.number = max(self.number, self._manifest.number_of(log.next_sequence - 1))
@@ -137,11 +152,14 @@ class Replay:
             why = f"record {sequence} is whole, but makes no sense: {error}"
             if self._strict:
                 raise DamageError(f"{self._log}: {why}; `shardex recover` saves the rest") from error
-            self._lose(str(self._log), why, sequence, sequence)
+            number = self._manifest.number_of(sequence)
+            self._give_up(Lost(number, number, 0, str(self._log), why))
 
-    def _lose(self, file: str, why: str, first: int | None, last: int | None) -> None:
-        """Note records of the log that are gone, unless the shards have what was in them."""
-        number_of, start = self._manifest.number_of, self._manifest.sequence
-        if first is not None and (last is None or last >= start):
-            self.lost.append(Lost(number_of(max(first, start)), 0 if last is None else number_of(last), 0, file, why))
-            self._keep(Path(file))
+    def _give_up(self, lost: Lost) -> None:
+        """Note lost transactions.  If an interrupted recovery has noted them already, its entry is reported again."""
+        known = next((other for other in self.lost if other.first == lost.first), None)
+        if known is None:
+            self.lost.append(lost)
+            self._keep(Path(lost.file))
+        if (known or lost) not in self.given_up:
+            self.given_up.append(known or lost)

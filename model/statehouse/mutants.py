@@ -15,6 +15,7 @@ import trio
 from msgspec.structs import replace
 
 from ..wal import SegmentedLog
+from ..wal.end_mark import End, EndMark
 from ..wal.ordinary import replace_ordinary
 from ..wal.planted import EndsEarly, Patient
 from ..wal.reading import Segment
@@ -263,9 +264,10 @@ class RecoveryNotIdempotent(StatehouseScenario):
             def open(self, committed: int) -> None:
                 """Remove, then write."""
                 super().open(committed)
+                EndMark(self._end).save(End())
                 for path in self._directory.iterdir():
                     path.unlink()
-                self._log = SegmentedLog.open(self._directory, segment_size=self.segment_size)
+                self._log = SegmentedLog.open(self._directory, segment_size=self.segment_size, mark=EndMark(self._end))
                 self._mend()
                 self._log.sync()
 

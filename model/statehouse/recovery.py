@@ -21,7 +21,7 @@ from zlib import crc32
 from ..wal.ordinary import read_file, try_lock
 from .records import Records
 from .snapshots import Snapshots
-from .storage import MARK, DamageError, DirectoryError, Storage
+from .storage import END_MARK, MARK, DamageError, DirectoryError, Storage
 
 __all__ = ["CommitMark", "DirectoryLock", "Recovery", "explain"]
 
@@ -29,6 +29,7 @@ FILES = (
     "lock",
     MARK,
     "events",
+    END_MARK,
     "events.wal",
     "events.wal.partial",
     "history",

@@ -16,7 +16,11 @@ from .records import Agent, Operation, RecordKey, Transaction
 MARK = "committed"
 """The file in which `CommitMark` keeps its number."""
 
+END_MARK = "events.end"
+"""The file that names the newest segment of the event log."""
+
 __all__ = [
+    "END_MARK",
     "MARK",
     "DamageError",
     "DirectoryError",

@@ -3,6 +3,7 @@
 ============================  =====================================================================================================
 `events/`                     transactions since the last compaction, in segments (`wal.segmented`): each is a record, with its `commit_ts`
                               for a number
+`events.end`                  the newest segment of the log (`wal.end_mark`)
 `history/FIRST-LAST.events`   archives, named for the transactions in them; never changed
 ============================  =====================================================================================================
 
@@ -20,12 +21,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from ..wal import SegmentedLog, WalCorruptionError
+from ..wal import EndMark, SegmentedLog, WalCorruptionError
 from ..wal.ordinary import read_file, replace_ordinary, sync_directory
 from .events import Archive, decode_transactions, encode_archive, pack
 from .old_log import ADVICE, OldLog
 from .records import Agent, Operation, RecordKey, Transaction
-from .storage import DamageError, Tail, UnknownOutcomeError, check_committed, check_order, find_write
+from .storage import END_MARK, DamageError, Tail, UnknownOutcomeError, check_committed, check_order, find_write
 
 __all__ = ["EventLog"]
 
@@ -55,6 +56,7 @@ class EventLog:
         self.in_doubt = False
         self._synced = synced
         self._directory = directory / "events"
+        self._end = directory / END_MARK
         self._log: SegmentedLog | None = None
         self._archived = 0
         self._history = directory / "history"
@@ -79,7 +81,7 @@ class EventLog:
             check_committed(self._directory, self.last, committed)
 
         try:
-            self._log = self.wal_type.open(self._directory, segment_size=self.segment_size, accept=accept)
+            self._log = self.wal_type.open(self._directory, segment_size=self.segment_size, accept=accept, mark=EndMark(self._end))
         except WalCorruptionError as error:
             raise DamageError(f"{error}; {ADVICE}") from error
         self._view = (archives, self._view[1])
@@ -100,6 +102,8 @@ class EventLog:
             if damage.first is not None:
                 raise DamageError(f"{damage}; {ADVICE}")
             self.repairs.append(str(damage))
+        if log.report.segments and not log.report.marked:
+            self.repairs.append(f"{self._end} is missing or damaged, so the log was not checked against it; it is written anew")
         if log.report.torn is not None:
             self.repairs.append(f"{log.report.torn.file}: dropped a write that never ended, at offset {log.report.torn.offset}")
         try:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from .end_mark import End
 from .reading import Segment
 from .segment import FIRST_FRAME, Ending, Survey
 from .segmented import SegmentedLog
 
-__all__ = ["EndsEarly", "Patient", "Unsettled"]
+__all__ = ["EndsEarly", "IgnoresMark", "Patient", "Unsettled"]
 
 
 class Patient(SegmentedLog):
@@ -32,6 +33,14 @@ class EndsEarly(SegmentedLog):
         whole = tuple(stretch for stretch in found.stretches[:1] if stretch.first == segment.first)
         end, stop = (whole[0].end, whole[0].stop) if whole else (FIRST_FRAME, segment.first)
         return Survey(whole, end, stop, stop, Ending.TORN, ())
+
+
+class IgnoresMark(SegmentedLog):
+    """Writes its end mark, and does not compare the log with it."""
+
+    def read_mark(self) -> End | None:
+        """Return an end that every log reaches."""
+        return End()
 
 
 class Unsettled(SegmentedLog):

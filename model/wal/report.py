@@ -54,6 +54,9 @@ class Report(msgspec.Struct, frozen=True):
     `records` can be read, `first` is the number of the oldest that the log may have, and `size` is in bytes.  `closed` is true if whoever
     wrote it last had closed it, or if it is new.  `torn` is a write that a crash interrupted: nobody was told that its records are durable,
     and they are dropped.  `damaged` are places where records that were durable are missing, or may be.
+
+    `next` is the number with which the log continues.  `marked` is true if an end mark was read.  Without one, the loss of the newest
+    segment goes unnoticed.
     """
 
     segments: int = 0
@@ -63,3 +66,5 @@ class Report(msgspec.Struct, frozen=True):
     closed: bool = True
     torn: Damage | None = None
     damaged: tuple[Damage, ...] = ()
+    next: int = 1
+    marked: bool = False

@@ -7,7 +7,7 @@
 ==================================  ==================================================================================================
 
 Only the last segment is written to.  It gets a successor when it is full and durable.  So whatever a crash leaves, the successor says where
-its predecessor ends.
+its predecessor ends.  The last segment has no successor, so only an `EndMark` can show that it is missing.
 
 That is also how recovery drops records that were never durable, where some of them can be read and others cannot: it begins a new segment
 in their place.  It never changes what it found damaged, so it may be killed at any point and run again.
@@ -30,9 +30,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from .end_mark import End, EndMark
+from .examining import Findings, examine
 from .ordinary import Directory
-from .reading import Segment, judge, segments_among
-from .report import Damage, DamageError, Report
+from .reading import Segment, segments_among
+from .report import DamageError, Report
 from .segment import FIRST_FRAME, FRAME_SIZE, Ending, Header, Stretch, Survey, closing_mark, encode_frames, frames_size, survey
 
 __all__ = ["Progress", "SegmentedLog"]
@@ -65,6 +67,8 @@ class SegmentedLog:
         self._durable = 1
         self._marked = True
         self._failure = ""
+        self._mark: EndMark | None = None
+        self._marked_epoch = 0
 
     @classmethod
     def open(
@@ -75,11 +79,14 @@ class SegmentedLog:
         strict: bool = False,
         progress: Progress | None = None,
         accept: Callable[[Self], None] | None = None,
+        mark: EndMark | None = None,
     ) -> Self:
         """Read the log in a directory, which is made if it is not there, and make durable what was read.
 
         What is damaged is left out and reported, in `report`.  With `strict` it is refused instead, and nothing is changed.  `accept` may
         refuse it for reasons of its own: it is called when the log can be read, and nothing is changed if it raises.
+
+        With a `mark`, a log that ends before the mark is damaged.  The log keeps the mark up to date, and closes it.
 
         Cost: reads everything once.  Memory is that of the largest segment, which is `segment_size` (bytes), or what was appended at once.
 
@@ -91,10 +98,11 @@ class SegmentedLog:
         if not _PAGE // 8 <= segment_size <= LARGEST:
             raise ValueError(f"a segment has {_PAGE // 8} to {LARGEST} bytes, not {segment_size}")
         log = cls(Path(directory), segment_size)
+        log._mark = mark
         try:
             log._recover(strict, progress, accept)
         except BaseException:
-            log._release()
+            log._release_all()
             raise
         return log
 
@@ -103,47 +111,43 @@ class SegmentedLog:
     def _recover(self, strict: bool, progress: Progress | None, accept: Callable[[Self], None] | None) -> None:
         names = self._files.names()
         self._segments = segments_among(self.directory, names)
-        if self._segments:
-            looked = self._look(strict, progress)
+        end = self.read_mark()
+        self._marked_epoch = 0 if end is None else end.epoch
+        findings = self._look(end, progress)
+        self.report, damaged = findings.report, findings.report.damaged
+        if strict and damaged:
+            more = f" ({len(damaged) - 1} more places are damaged)" if len(damaged) > 1 else ""
+            advice = "restore it from a copy, or open it without `strict` to go on with what is left"
+            raise DamageError(f"{damaged[0]}{more}; {advice}", damaged)
+        self._next = self._durable = self.report.next
         if accept is not None:
             accept(self)
         self._spares = sorted(name for name in names if name.endswith(".spare"))
         if self._segments:
-            self._go_on(*looked)
+            self._go_on(findings.data, findings.last, findings.in_place)
             return
-        while self._spares:  # epochs begin anew, and theirs must not come back
+        while self._spares:  # epochs may begin anew, and theirs must not come back
             self._files.remove(self._spares.pop())
-        self._begin(1)
+        self._begin(self._next)
 
-    def _look(self, strict: bool, progress: Progress | None) -> tuple[bytes, Survey, bool]:
-        """Read all segments.  Returns the last one's content, what can be read of it, and whether the log can go on in it."""
-        sizes = [self._files.size(segment.path.name) for segment in self._segments]
-        damaged: list[Damage] = []
-        found: list[Damage] = []
-        read, last = 0, None
-        for segment in self._segments:
+    def read_mark(self) -> End | None:
+        """Return the end that the log must reach, or None if it has no mark."""
+        return None if self._mark is None else self._mark.read()
+
+    def _look(self, end: End | None, progress: Progress | None) -> Findings:
+        """Read all segments."""
+        total = sum(self._files.size(segment.path.name) for segment in self._segments)
+        done = 0
+
+        def read(segment: Segment) -> bytes:
+            nonlocal done
             data = self._files.read(segment.path.name)
-            last = self.survey(data, segment, segment.until)
-            segment.size, segment.stretches = len(data), last.stretches
-            found = judge(segment, data, last)
-            damaged += found
-            read += len(data)
+            done += len(data)
             if progress is not None:
-                progress(read, max(sum(sizes), read))
-        assert last is not None
-        if strict and damaged:
-            more = f" ({len(damaged) - 1} more places are damaged)" if len(damaged) > 1 else ""
-            advice = "restore it from a copy, or open it without `strict` to go on with what is left"
-            raise DamageError(f"{damaged[0]}{more}; {advice}", tuple(damaged))
-        records = sum(stretch.stop - stretch.first for segment in self._segments for stretch in segment.stretches)
-        torn = None
-        if (last.ending is Ending.TORN or last.ghosts) and all(item.first != last.stop for item in found):
-            lost = last.ghosts[-1].stop - 1 if last.ghosts else None
-            torn = Damage(str(self._segments[-1].path), last.end, "a write never ended", last.stop, lost)
-        first = self._segments[0].first
-        self.report = Report(len(sizes), records, read, first, last.ending is Ending.CLOSED, torn, tuple(damaged))
-        self._next = self._durable = last.next
-        return data, last, not found and not last.ghosts
+                progress(done, max(total, done))
+            return data
+
+        return examine(self.directory, self._segments, end, read, self.survey)
 
     def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
         """What can be read of a segment."""
@@ -166,6 +170,7 @@ class SegmentedLog:
         if in_place:
             self._marked = found.ending is Ending.CLOSED
             segment.stretches = segment.stretches or (Stretch(self._end, self._end, self._next, self._next),)
+            self._save_mark(segment, self._durable)
         else:
             self._begin(self._next)
 
@@ -189,7 +194,7 @@ class SegmentedLog:
     def append(self, records: Sequence[bytes]) -> int:
         """Write records behind the others; they are durable after `sync`.  Returns the number of the last.
 
-        Cost: one write; a segment that is full costs three fsyncs.
+        Cost: one write; a segment that is full costs three fsyncs, and a fourth for a mark.
 
         Raises:
             OSError: if there is no room for another segment, none of them is in the log, and it goes on.  After any other error it must be
@@ -234,6 +239,13 @@ class SegmentedLog:
             self._fail(error)
             raise
         self._durable = self._next
+        if self._mark is not None:
+            self._mark.update(End(self._segments[-1].epoch, self._segments[-1].first, self._durable))
+
+    def _save_mark(self, newest: Segment, durable: int) -> None:
+        """Record the newest segment, once its name is durable and before any record in it is acknowledged."""
+        if self._mark is not None:
+            self._mark.save_if_room(End(newest.epoch, newest.first, durable))
 
     def roll_back(self) -> None:
         """Drop what was appended since the last `sync` that succeeded, and go on, also after an error of the disk.
@@ -255,7 +267,7 @@ class SegmentedLog:
 
     def _begin(self, first: int, room: int = 0) -> None:
         """Go on in a new segment, which begins with this record and has room for so many bytes.  What is before it is durable."""
-        epoch = self._segments[-1].epoch + 1 if self._segments else 1
+        epoch = max(self._segments[-1].epoch if self._segments else 0, self._marked_epoch) + 1
         size, needed = self._segment_size, FIRST_FRAME + room + FRAME_SIZE
         if size < needed:
             size = -(-needed // _PAGE) * _PAGE
@@ -265,6 +277,7 @@ class SegmentedLog:
         try:
             self._files.rename(prepared, segment.path.name)
             self._files.sync_names()
+            self._save_mark(segment, first)
         except OSError as error:  # the name may be there, and what is written to the segment before it would not count
             self._files.release(prepared)
             self._files.release(segment.path.name)
@@ -284,7 +297,7 @@ class SegmentedLog:
         start = header.encode() + bytes(FRAME_SIZE)
         name, files = "new.partial", self._files
         try:
-            if self._spares and files.size(self._spares[-1]) == header.size:
+            if self._has_spare(header.size):
                 name = self._spares.pop()
                 files.write(name, start, 0)
             else:
@@ -295,6 +308,15 @@ class SegmentedLog:
                 files.remove(name)
             raise
         return name
+
+    def _has_spare(self, size: int) -> bool:
+        """Return whether the last spare has this size.  Forget spares that were deleted."""
+        while self._spares:
+            try:
+                return self._files.size(self._spares[-1]) == size
+            except FileNotFoundError:
+                self._spares.pop()
+        return False
 
     def truncate_before(self, sequence: int) -> None:
         """Remove what is older than this record, as far as whole segments are.  A snapshot that has it all must be durable.
@@ -343,7 +365,12 @@ class SegmentedLog:
                 self._files.write(segment.path.name, closing_mark(self._next, self._end, segment.seed), self._end)
                 self._files.sync(segment.path.name)
         finally:
-            self._release()
+            self._release_all()
+
+    def _release_all(self) -> None:
+        self._release()
+        if self._mark is not None:
+            self._mark.close()
 
     def _release(self) -> None:
         if self._open:

@@ -73,7 +73,7 @@ TRIGGERS = {
     "replays-the-last-again": Trigger("NoDuplicates(found)", (add(0.1, 1), flush(0.2), Inject(0.3, KILL))),
     "manifest-before-shards": Trigger("FilesIntact", (add(0.1, 1), Inject(0.15, KILL, Boundary(INDEX, "disk:rename", 2)), flush(0.2))),
     "log-cut-before-manifest": Trigger(
-        "AcknowledgedIsFound", (Inject(0.05, KILL, Boundary(INDEX, "disk:rename", 4)), add(0.1, 1, 3), add(0.2, 2, 3))
+        "FilesIntact", (Inject(0.05, KILL, Boundary(INDEX, "disk:rename", 4)), add(0.1, 1, 3), add(0.2, 2, 3))
     ),
     "shard-not-synced": Trigger("FilesIntact", (add(0.1, 1), flush(0.2), power_loss(0.3))),
     "shard-name-not-synced": Trigger("FilesIntact", (add(0.1, 1), flush(0.2), power_loss(0.3))),

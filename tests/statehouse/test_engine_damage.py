@@ -185,3 +185,26 @@ def test_a_mark_ahead_of_the_events_is_told_as_the_mark_has_it():
         "/data/events ends at transaction 0, and /data/committed names transaction 1 as committed: what followed may be lost; "
         "restore the directory from a copy, or remove /data/committed to go on without it"
     )
+
+
+@pytest.mark.parametrize("fsync", [True, False])
+@pytest.mark.parametrize("damage", [Path.unlink, lambda path: write(path, path.read_bytes()[:40])], ids=["missing", "cut"])
+def test_a_lost_newest_segment_is_refused_even_without_the_commit_mark(damage, fsync):
+    class Small(Engine):
+        class log_type(Engine.log_type):
+            segment_size = 512
+
+    async def program():
+        settings = with_settings(fsync_on_commit=fsync, snapshot_interval=0)
+        engine = await Small.open(settings, log=lambda _: None)
+        for number in range(1, COMMITS + 1):
+            await commit(engine, number)
+        await engine.close()
+        Path("/data/committed").unlink(missing_ok=True)  # a power loss can leave it behind
+        *older, newest = sorted(Path("/data/events").glob("*.kwl"))
+        damage(newest)
+        with pytest.raises(DamageError, match=newest.name):
+            await Small.open(settings, log=lambda _: None)
+        return older
+
+    assert in_a_host(program)

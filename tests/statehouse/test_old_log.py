@@ -56,7 +56,7 @@ def events(directory, committed=6, more=()):
 def test_its_events_go_on_in_segments(tmp_path):
     make(tmp_path)
     assert events(tmp_path, more=[event(7)]) == [event(number) for number in range(1, 7)]
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["events", "history"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["events", "events.end", "history"]
     assert events(tmp_path, committed=7) == [event(number) for number in range(1, 8)]
 
 

@@ -10,6 +10,7 @@ import os
 import sys
 from collections.abc import Sequence
 
+from ..names import escape
 from .arguments import BAD_INPUT, INTERRUPTED, parse
 
 __all__ = ["main"]
@@ -51,5 +52,5 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _complain(sentence: str) -> int:
-    print(f"shardex: {sentence}", file=sys.stderr)  # noqa: T201  # a command line's last word
+    print(f"shardex: {escape(sentence)}", file=sys.stderr)  # noqa: T201  # a command line's last word
     return BAD_INPUT

@@ -1,4 +1,4 @@
-"""What `shardex` accepts.  Imports nothing of ours, so that `shardex --help` answers at once."""
+"""What `shardex` accepts.  Does not import numpy, so that `shardex --help` answers at once."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
+
+from ..names import escape
 
 __all__ = ["BAD_INPUT", "FAILED", "GOOD", "INTERRUPTED", "parse"]
 
@@ -19,7 +21,7 @@ class _Parser(argparse.ArgumentParser):
     """Exits with 3, as for all bad input."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(BAD_INPUT, f"{self.prog}: {message}; see {self.prog} --help\n")
+        self.exit(BAD_INPUT, f"{self.prog}: {escape(message)}; see {self.prog} --help\n")
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:

@@ -8,6 +8,7 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
+from ..names import escape
 from ..replay import Progress
 
 __all__ = ["progress_bars", "show"]
@@ -15,7 +16,9 @@ __all__ = ["progress_bars", "show"]
 
 def show(options: Namespace, document: Mapping[str, object], text: str) -> None:
     """Print one of the two."""
-    print(json.dumps(document, indent=2, ensure_ascii=False) if options.json else text)  # noqa: T201  # a result
+    if options.json:  # JSON escapes only the first 32 control characters by itself
+        text = "\n".join(map(escape, json.dumps(document, indent=2, ensure_ascii=False).split("\n")))
+    print(text)  # noqa: T201  # a result
 
 
 @contextmanager
@@ -28,13 +31,13 @@ def progress_bars() -> Iterator[Progress]:
     from rich.progress import BarColumn, TaskProgressColumn, TextColumn, TimeRemainingColumn  # noqa: PLC0415
     from rich.progress import Progress as Bars  # noqa: PLC0415
 
-    columns = (TextColumn("{task.description}"), BarColumn(), TaskProgressColumn(), TimeRemainingColumn())
+    columns = (TextColumn("{task.description}", markup=False), BarColumn(), TaskProgressColumn(), TimeRemainingColumn())
     with Bars(*columns, console=Console(stderr=True), transient=True) as bars:
         tasks = {}
 
         def tell(phase: str, done: int, total: int) -> None:
             if phase not in tasks:
-                tasks[phase] = bars.add_task(phase, total=total)
+                tasks[phase] = bars.add_task(escape(phase), total=total)
             bars.update(tasks[phase], completed=done, total=total)
 
         yield tell

@@ -13,11 +13,13 @@ import msgspec
 from ..errors import DirectoryError, InputError
 from ..importing import document_id, read_postings, read_vectors
 from ..index import Shardex
+from ..names import escape, quote_name, unquote_name
 from ..postings import Rows, Vectors, as_vectors
 from ..recovery import CrashRecovery
 from ..replay import Progress
 from ..search import Found
 from ..settings import Config
+from ..verification import Verifier
 from .arguments import FAILED, GOOD
 from .output import progress_bars, show
 
@@ -38,6 +40,11 @@ def _read(files: Sequence[Path], size: int | None, first: int | None, tell: Prog
     return rows
 
 
+def _show_lines(options: Namespace, document: Mapping[str, object], lines: Sequence[str]) -> None:
+    """Print a result.  File names in it are escaped, so that each line stays one."""
+    show(options, document, "\n".join(map(escape, lines)))
+
+
 def _build(options: Namespace) -> int:
     with progress_bars() as tell:
         if (options.index / "manifest").exists():
@@ -51,7 +58,7 @@ def _build(options: Namespace) -> int:
     show(
         options,
         {"postings": len(rows), "vector_size": config.vector_size, "shards": shards},
-        f"{options.index}: {len(rows)} postings of {config.vector_size} numbers in {shards} shards",
+        f"{escape(str(options.index))}: {len(rows)} postings of {config.vector_size} numbers in {shards} shards",
     )
     return GOOD
 
@@ -90,6 +97,8 @@ def _queries(query: str, size: int) -> Vectors:
         return read_vectors(Path(query), size)
     try:
         vector = json.loads(query)
+    except RecursionError:
+        raise InputError(f"the vector {query[:40]!r} is no list of numbers: it is nested too deeply") from None
     except ValueError as error:
         raise InputError(f"the vector {query[:40]!r} is no list of numbers: {error}") from None
     return as_vectors([vector], size)
@@ -97,7 +106,7 @@ def _queries(query: str, size: int) -> Vectors:
 
 def _line(one: Mapping[str, object]) -> str:
     where = f"  {one['start']}+{one['length']}" if one["length"] else ""
-    return f"{one['score']:.4f}  {one['document']}{where}"
+    return f"{one['score']:.4f}  {quote_name(str(one['document']))}{where}"
 
 
 def _shown(found: Found) -> Mapping[str, object]:
@@ -105,7 +114,7 @@ def _shown(found: Found) -> Mapping[str, object]:
 
 
 def _remove(options: Namespace) -> int:
-    documents = [document_id(name) for name in options.documents]
+    documents = [document_id(unquote_name(name)) for name in options.documents]
     with progress_bars() as tell, Shardex.open(options.index, progress=tell) as index:
         removed = index.remove_documents(documents)
         left = len(index)
@@ -128,18 +137,24 @@ def _recover(options: Namespace) -> int:
     lines.append(f"{postings} postings after {transactions} transactions; {times}")
     counts = {"postings": postings, "transactions": transactions}
     document = {"found": found, **counts, "wrong": wrong, **msgspec.to_builtins(done), "lost": lost}
-    show(options, document, "\n".join(lines))
+    _show_lines(options, document, lines)
     return FAILED if lost or wrong else GOOD
 
 
 def _verify(options: Namespace) -> int:
     with progress_bars() as tell:
-        index = Shardex.open(options.index, read_only=True)
-        wrong = CrashRecovery(options.index).validate_consistency(index, tell)
-    lost = [str(one) for one in index.lost]
-    summary = f"{len(index)} postings in {len(index.view.parts)} shards: " + (f"{len(wrong)} things are wrong" if wrong else "all is well")
-    lines = [*wrong, *(f"given up by an earlier recovery: {one}" for one in lost), summary]
-    show(options, {"consistent": not wrong, "wrong": wrong, "lost": lost, "postings": len(index)}, "\n".join(lines))
+        found = Verifier(options.index).run(tell)
+    wrong, lost = found.wrong, [str(one) for one in found.lost]
+    verdict = "all is well"
+    if wrong:
+        verdict = "1 thing is wrong" if len(wrong) == 1 else f"{len(wrong)} things are wrong"
+    elif lost:
+        verdict = "consistent, without what was given up"
+    elif found.unchecked:
+        verdict = "all is well as far as it could be checked"
+    lines = [*wrong, *(f"not checked: {one}" for one in found.unchecked), *(f"given up by an earlier recovery: {one}" for one in lost)]
+    document = {"consistent": not wrong, "wrong": wrong, "unchecked": found.unchecked, "lost": lost, "postings": found.postings}
+    _show_lines(options, document, [*lines, f"{found.postings} postings in {found.shards} shards: {verdict}"])
     return FAILED if wrong else GOOD
 
 
@@ -147,7 +162,7 @@ def _stats(options: Namespace) -> int:
     stats = msgspec.to_builtins(Shardex.open(options.index, read_only=True).stats())
     width = max(map(len, stats))
     lines = [f"{name:{width}}  {value}" for name, value in stats.items() if name != "lost"]
-    show(options, stats, "\n".join([*lines, *(f"{'lost':{width}}  {one}" for one in stats["lost"])]))
+    _show_lines(options, stats, [*lines, *(f"{'lost':{width}}  {one}" for one in stats["lost"])])
     return GOOD
 
 
