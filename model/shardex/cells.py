@@ -28,6 +28,9 @@ CELL = 100
 STEPS = 4
 """Steps of the clustering; more change little."""
 
+_AT_ONCE = 10_000
+"""Vectors that are compared with all centers in one product, whose size would otherwise be quadratic in the shard's."""
+
 
 def into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Vectors]:
     """Cluster some vectors: their order by cell, where each cell begins in it (and the last ends), and the centers, of length 1.
@@ -37,7 +40,7 @@ def into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Ve
     count = len(vectors)
     centers = vectors[np.linspace(0, count - 1, max(round(count / CELL), 1)).astype(np.intp)]
     for _ in range(STEPS):
-        nearest = np.argmax(vectors @ centers.T, axis=1)
+        nearest = np.concatenate([np.argmax(vectors[start : start + _AT_ONCE] @ centers.T, axis=1) for start in range(0, count, _AT_ONCE)])
         order = np.argsort(nearest, kind="stable")
         starts = np.flatnonzero(np.diff(nearest[order], prepend=-1))
         sums = np.add.reduceat(vectors[order], starts, axis=0)

@@ -33,16 +33,19 @@ class Changes:
         Raises:
             DamageError, StorageError: such a shard cannot be read.
         """
+        view = self.mark_gone(view, removed, added)
+        if not len(added):
+            return view
+        marks = None if view.removed is None else np.concatenate([view.removed, np.zeros(len(added), np.bool_)])
+        return view._replace(pending=self._put(view.pending, added), removed=marks)
+
+    def mark_gone(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
+        """Return the view without the postings that a transaction removes or replaces.  Cost and errors are those of `apply`."""
         try:
             parts = self._parts(view, removed, added) if view.parts else ()
         except FileNotFoundError as error:
             raise DamageError(f"{error.filename} is missing: restore it from a copy, or give it up with `shardex recover`") from error
-        marks = _joined(view.removed, _marked(view.pending, removed, added))
-        pending = view.pending
-        if len(added):
-            pending = self._put(pending, added)
-            marks = None if marks is None else np.concatenate([marks, np.zeros(len(added), np.bool_)])
-        return view._replace(parts=parts, pending=pending, removed=marks)
+        return view._replace(parts=parts, removed=_joined(view.removed, _marked(view.pending, removed, added)))
 
     def _put(self, pending: Rows, added: Rows) -> Rows:
         count, end = len(pending), len(pending) + len(added)

@@ -29,6 +29,8 @@ class Flush:
         self._folder = directory / SHARDS
         self._config = config
         self._generation = generation
+        self.extra: list[Rows] = []
+        """Postings to place besides those of the view."""
 
     def run(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
         """Write the shards that change.  Returns the manifest that is to be written, and the view that it speaks of.
@@ -40,7 +42,7 @@ class Flush:
             OSError, DamageError: a shard cannot be written, or read.
         """
         size = self._config.vector_size
-        loose = [view.fresh()]
+        loose = [view.fresh(), *self.extra]
         stay: list[Part] = []
         centers: list[Vectors] = []
         touched = []
@@ -55,7 +57,7 @@ class Flush:
             centers.append(center if part.removed is None else centroid(part.rows().vectors))
         table = np.array(centers, np.float32).reshape(len(centers), size)
         self._progress("place postings", 0, 1)
-        changed = arrange(table, lambda at: stay[at].rows(), Rows.joined(loose), self._config.shard_size, touched)
+        changed = arrange(table, lambda at: stay[at].rows(), loose, self._config.shard_size, touched)
         self._progress("place postings", 1, 1)
         for written, at in enumerate(sorted(changed)):
             self._progress("write shards", written, len(changed))

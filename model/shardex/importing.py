@@ -12,36 +12,32 @@ What is missing is not guessed: rows without ids are numbered only where the cal
 
 from __future__ import annotations
 
-import codecs
-import gzip
-import io
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any
-from zlib import error as zlib_error
 
-import msgspec
 import numpy as np
-import zstandard
 
 from .errors import InputError
-from .postings import Posting, Rows, as_documents, as_vectors
+from .json_files import read_values
+from .numpy_files import read_portions
+from .postings import Posting, Rows, as_documents, as_vectors, check_name, rows_per_portion
 
-__all__ = ["document_id", "read_postings", "read_vectors"]
+__all__ = ["document_id", "read_postings", "read_vectors", "stream_postings"]
 
 VECTOR = ("vector", "embedding", "embeddings", "values", "dense_vector", "vec", "emb")
 ID = ("id", "document", "document_id", "doc_id", "docid", "_id", "uuid", "key")
 START = ("start", "offset", "begin")
 PORTION = 4096
-"""Lines that are checked at once."""
+"""Lines that are checked at once, at most."""
 
 _UUID = re.compile(r"\{?([0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12})\}?")
 
 Told = Callable[[int, int], None]
-"""Is told how many bytes were read, and how many there are."""
+"""Gets how much of a file was read, and how much there is."""
 
 
 def document_id(name: object) -> int:
@@ -57,8 +53,8 @@ def document_id(name: object) -> int:
         return int(name)
     if not isinstance(name, str) or not name.strip():
         raise InputError(f"{json.dumps(name, default=repr)} is no id of a document: give a whole number or a name")
-    name = name.strip()
-    if name.isascii() and name.isdigit() and str(int(name)) == name and int(name) < 2**128:
+    name = check_name(name.strip())
+    if name.isascii() and name.isdigit() and len(name) < 40 and str(int(name)) == name and int(name) < 2**128:
         return int(name)
     match = _UUID.fullmatch(name)
     return int(match[1].replace("-", ""), 16) if match else int.from_bytes(blake2b(name.encode(), digest_size=16).digest())
@@ -73,23 +69,7 @@ def read_postings(path: Path, size: int | None, *, first: int | None = None, tol
         InputError: something in it cannot be used: says where.
         OSError: it cannot be read.
     """
-    if path.suffix.lower() in (".npy", ".npz"):
-        vectors, names = _table(path)
-        try:
-            units = as_vectors(vectors, size or vectors.shape[1])
-        except InputError as error:
-            raise InputError(f"{path}: {error}") from None
-        rows = Rows.room(len(units), units.shape[1])
-        rows.vectors = units
-        if names is None:
-            rows.documents = as_documents(range(_first(path, first), _first(path, first) + len(units)))
-        else:
-            rows.documents = as_documents(map(document_id, names))
-            rows.names[:] = [name if isinstance(name, str) else "" for name in names]
-    else:
-        rows = _lines(path, size, first, told)
-    if not len(rows):
-        raise InputError(f"{path} has no vectors")
+    rows = Rows.collect(stream_postings(path, size, first=first, told=told))
     try:
         rows.check_unique()
     except InputError as error:
@@ -97,14 +77,24 @@ def read_postings(path: Path, size: int | None, *, first: int | None = None, tol
     return rows
 
 
+def stream_postings(path: Path, size: int | None, *, first: int | None = None, told: Told | None = None) -> Iterator[Rows]:
+    """Yield the postings of a file in portions of about 1 MiB.  It is like `read_postings`, but does not look for duplicates."""
+    empty = True
+    for rows in _stream_table(path, size, first, told) if _is_numpy(path) else _stream_json(path, size, first, told):
+        empty = False
+        yield rows
+    if empty:
+        raise InputError(f"{path} has no vectors")
+
+
 def read_vectors(path: Path, size: int) -> np.ndarray:
     """The vectors in a file, without ids."""
-    if path.suffix.lower() not in (".npy", ".npz"):
-        return _lines(path, size, 0, None, only_vectors=True).vectors
-    try:
-        return as_vectors(_table(path)[0], size)
-    except InputError as error:
-        raise InputError(f"{path}: {error}") from None
+    stream = _stream_table if _is_numpy(path) else _stream_json
+    return Rows.collect(stream(path, size, 0, None, only_vectors=True), size).vectors
+
+
+def _is_numpy(path: Path) -> bool:
+    return path.suffix.lower() in (".npy", ".npz")
 
 
 def _first(path: Path, first: int | None) -> int:
@@ -116,139 +106,56 @@ def _first(path: Path, first: int | None) -> int:
 # -- numpy --------------------------------------------------------------------------------------------
 
 
-def _table(path: Path) -> tuple[np.ndarray, list[Any] | None]:
-    """The table of a numpy file, and the ids beside it."""
-    try:
-        loaded = np.load(path, allow_pickle=False)
-        arrays: Mapping[str, np.ndarray] = {name: loaded[name] for name in loaded.files} if hasattr(loaded, "files") else {"": loaded}
-    except (ValueError, EOFError, zlib_error) as error:
-        if "pickle" in str(error) or "Object arrays" in str(error):
-            raise InputError(f"{path} holds Python objects, not numbers: save it again with np.save(path, np.stack(vectors))") from None
-        raise InputError(f"{path} is no whole numpy file: {error}") from None
-    tables = [name for name, array in arrays.items() if array.ndim == 2]
-    if not tables and len(arrays) == 1:
-        (only,) = arrays.values()
-        if only.ndim == 1 and only.dtype.kind in "fiu":
-            return only.reshape(1, -1), None
-    if len(tables) != 1:
-        shapes = ", ".join(f"{name or 'it'} of shape {array.shape}" for name, array in arrays.items())
-        raise InputError(f"{path} must hold one table with a vector in each row, and has {shapes or 'nothing'}")
-    table = arrays[tables[0]]
-    if table.dtype.kind not in "fiu":
-        raise InputError(f"{path} holds values of type {table.dtype}, not numbers")
-    columns = [array for array in arrays.values() if array.shape == (len(table),) and array.dtype.kind in "iuUS"]
-    if len(columns) > 1:
-        raise InputError(f"{path} has {len(columns)} columns that may be ids: keep one")
-    names = columns[0].astype(str).tolist() if columns and columns[0].dtype.kind == "S" else columns[0].tolist() if columns else None
-    return table, names
+def _stream_table(path: Path, size: int | None, first: int | None, told: Told | None, *, only_vectors: bool = False) -> Iterator[Rows]:
+    for vectors, ids, row, total in read_portions(path):
+        rows = Rows.room(len(vectors), 0)
+        if ids is None or only_vectors:
+            start = _first(path, first) + row
+            ids = list(range(start, start + len(vectors)))  # noqa: PLW2901
+        try:
+            rows.vectors = as_vectors(vectors, size or vectors.shape[1], first=row)
+            rows.documents = as_documents(name if type(name) is int else document_id(name) for name in ids)
+        except InputError as error:
+            raise InputError(f"{path}: {error}") from None
+        rows.names[:] = [name if isinstance(name, str) else "" for name in ids]
+        yield rows
+        if told:
+            told(row + len(rows), total)
 
 
 # -- JSON ---------------------------------------------------------------------------------------------
 
 
-def _lines(path: Path, size: int | None, first: int | None, told: Told | None, *, only_vectors: bool = False) -> Rows:
-    """The postings of a text file."""
-    parts: list[Rows] = []
+def _stream_json(path: Path, size: int | None, first: int | None, told: Told | None, *, only_vectors: bool = False) -> Iterator[Rows]:
     waiting: list[tuple[str, Posting]] = []
-
-    def check() -> None:
-        try:
-            parts.append(Rows.of([posting for _, posting in waiting], size or 0))
-        except InputError:  # one of them: which?
-            for where, posting in waiting:
-                try:
-                    Rows.of([posting], size or 0)
-                except InputError as error:
-                    what = str(error).removeprefix("vector 0: ").removeprefix("posting 0: ").replace("vector 0 ", "the vector ")
-                    raise InputError(f"{path}, {where}: {what}") from None
-            raise
-        waiting.clear()
-
-    for count, (where, value) in enumerate(_values(path, told)):
+    for count, (where, value) in enumerate(read_values(path, told)):
         try:
             posting = _posting(value, None if first is None else first + count, only_vectors=only_vectors)
         except InputError as error:
             raise InputError(f"{path}, {where}: {error}") from None
-        if size is None:
-            size = len(posting.vector)  # type: ignore[arg-type]  # `_posting` gives a list
+        except RecursionError:  # from quoting the value in an error
+            raise InputError(f"{path}, {where}: this is nested too deeply") from None
+        size = size or len(posting.vector)  # type: ignore[arg-type]  # `_posting` gives a list
         waiting.append((where, posting))
-        if len(waiting) == PORTION:
-            check()
+        if len(waiting) == min(PORTION, rows_per_portion(size)):
+            yield _check_postings(path, waiting, size)
+            waiting = []
     if waiting:
-        check()
-    return Rows.joined(parts) if parts else Rows.none(size or 0)
+        yield _check_postings(path, waiting, size or 0)
 
 
-def _values(path: Path, told: Told | None) -> Iterator[tuple[str, Any]]:
-    """Each value of a file, with the place where it stands."""
-    total = path.stat().st_size
-    with path.open("rb") as file:
-        try:
-            stream = _text(path, file)
-            number, line = 1, stream.readline()
-            while line and not line.strip():
-                number, line = number + 1, stream.readline()
-            if line and not _stands_alone(line):
-                yield from _spread(path, "\n" * (number - 1) + line + stream.read())
-                return
-            while line:
-                if line.strip():
-                    yield f"line {number}", _value(path, number, line.strip())
-                if told and number % 256 == 0:
-                    told(min(file.tell(), total), total)
-                number, line = number + 1, stream.readline()
-        except (UnicodeError, EOFError, zlib_error, gzip.BadGzipFile, zstandard.ZstdError) as error:
-            raise InputError(f"{path} cannot be read as text: {error}; save it as UTF-8") from None
-
-
-def _stands_alone(line: str) -> bool:
-    """Whether a line is one posting, and not the beginning of something that goes over several, nor a list of all."""
+def _check_postings(path: Path, placed: Sequence[tuple[str, Posting]], size: int) -> Rows:
+    """Return postings as rows.  Raise InputError with the place of the first one that cannot be used."""
     try:
-        found = json.loads(line)
-    except ValueError:
-        # What does not even begin as a longer value is a bad line.
-        return not line.lstrip().startswith(("[", "{")) or line.rstrip().endswith("}")
-    return not (isinstance(found, list) and found and isinstance(found[0], dict | list))
-
-
-def _spread(path: Path, text: str) -> Iterator[tuple[str, Any]]:
-    """The values of a file in which they go over several lines, one after the other or in one array."""
-    decoder, at, count = json.JSONDecoder(), 0, 0
-    space = re.compile(r"\s*")
-    while (at := space.match(text, at).end()) < len(text):  # type: ignore[union-attr]  # which matches everywhere
-        try:
-            found, at = decoder.raw_decode(text, at)
-        except json.JSONDecodeError as error:
-            raise InputError(f"{path}, line {error.lineno}: this is no JSON: {error.msg}") from None
-        for value in found if isinstance(found, list) and found and isinstance(found[0], dict | list) else [found]:
-            count += 1
-            yield f"value {count}", value
-
-
-def _text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
-    """A file as text: unpacked, and by its byte order mark if it has one."""
-    stream: Any = file
-    magic = file.peek(4)[:4]
-    if magic.startswith(b"\x1f\x8b"):
-        stream = io.BufferedReader(gzip.GzipFile(fileobj=file))
-    elif magic == b"\x28\xb5\x2f\xfd":
-        stream = io.BufferedReader(zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True))
-    magic = stream.peek(4)[:4]
-    if magic.startswith((b"\x89HDF", b"PAR1")):
-        raise InputError(f"{path} is a binary file: save its vectors as .npy or JSON Lines")
-    marked = magic.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    encoding = "utf-16" if marked else "utf-16-le" if magic[1:4:2] == b"\0\0" else "utf-8-sig"
-    return io.TextIOWrapper(stream, encoding)
-
-
-def _value(path: Path, number: int, text: str) -> Any:
-    try:
-        return msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeEncodeError):
-        try:
-            return json.loads(text)  # which also takes NaN, so that it can be said where it stands
-        except ValueError as error:
-            raise InputError(f"{path}, line {number}: this is no JSON: {error}") from None
+        return Rows.of([posting for _, posting in placed], size)
+    except InputError:
+        for where, posting in placed:
+            try:
+                Rows.of([posting], size)
+            except InputError as error:
+                what = str(error).removeprefix("vector 0: ").removeprefix("posting 0: ").replace("vector 0 ", "the vector ")
+                raise InputError(f"{path}, {where}: {what}") from None
+        raise
 
 
 def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
@@ -264,11 +171,13 @@ def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
     if not isinstance(vector, list):
         what = "has no vector" if vector is None else f"has {json.dumps(vector)[:40]} for a vector"
         raise InputError(f"it {what}; it must be a list of numbers in one of the fields {', '.join(VECTOR)}")
-    if any(isinstance(item, str) for item in vector):  # a table was saved with all columns as text
-        vector = [_number(item) for item in vector]
-    if any(item is None or isinstance(item, str | bool | list | dict) for item in vector):
-        at = next(at for at, item in enumerate(vector) if item is None or isinstance(item, str | bool | list | dict))
-        raise InputError(f"number {at} of its vector is {json.dumps(vector[at])[:40]}: it must be a number")
+    if not vector:
+        raise InputError("its vector is empty")
+    if not set(map(type, vector)) <= {float, int}:
+        vector = [_number(item) for item in vector]  # a table was saved with all columns as text
+        for at, item in enumerate(vector):
+            if type(item) not in (float, int):
+                raise InputError(f"number {at} of its vector is {json.dumps(item)[:40]}: it must be a number")
     name = _field(fields, ID)
     if name is None and number is None and not only_vectors:
         raise InputError(f"it has no id, in none of the fields {', '.join(ID)}; say with --first from which number on lines are numbered")
@@ -287,7 +196,7 @@ def _field(fields: Mapping[str, Any], names: Sequence[str]) -> Any:
 def _whole(fields: Mapping[str, Any], names: Sequence[str]) -> int | None:
     """A whole number in one of these fields."""
     value = _field(fields, names)
-    if isinstance(value, str) and value.strip().isascii() and value.strip().isdigit():
+    if isinstance(value, str) and value.strip().isascii() and value.strip().isdigit() and len(value) < 40:
         return int(value)
     if isinstance(value, float) and value.is_integer():
         return int(value)

@@ -326,11 +326,11 @@ class Shardex:
     def commit(self, removed: NDArray[np.uint64], added: Rows, *, durable: bool) -> int:
         """Carry out one transaction."""
         log = self._writer()
-        view = self._changes.apply(self._view, removed, added)
         number = self._number + 1
-        if len(added) >= self.config.pending:
-            self._move(view, number)  # by way of the log it would be written twice
+        if len(added) >= self.config.pending:  # by way of the log it would be written twice, and copied in memory
+            self._move(self._changes.mark_gone(self._view, removed, added), number, added)
             return number
+        view = self._changes.apply(self._view, removed, added)
         try:
             log.append(self.records(number, removed, added))
         except OSError as error:
@@ -395,14 +395,15 @@ class Shardex:
         if self._number > self.manifest.applied or self._lost != self.manifest.lost:
             self._move(self._view, self._number)
 
-    def _move(self, view: View, number: int) -> None:
-        """Make `view`, which is the state after transaction `number`, that of the shards.
+    def _move(self, view: View, number: int, *extra: Rows) -> None:
+        """Make `view` with the `extra` postings, which is the state after transaction `number`, that of the shards.
 
         The manifest says from which record of the log on to go on, so the log must not end before that one after a power loss.
         """
         self.sync()
         self._generation += 1
         flush = self.flush_type(self.directory, self.config, self._generation, self._progress)
+        flush.extra += extra
         try:
             manifest, view = flush.run(view, number, self._writer().next_sequence, self._lost)
         except OSError as error:

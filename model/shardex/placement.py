@@ -3,14 +3,17 @@
 Each shard has a centroid, the direction of the sum of its vectors.  A new posting goes to the nearest one.  A shard that has become too
 large is split in two by clustering.  After a split a posting may be nearer to another shard's centroid, and moves there, which may make
 that one too large; so this goes on for a few rounds.  Whatever happens no shard ends above its size.
+
+Postings are moved by number and not copied, so placing takes little memory beyond the postings themselves.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import numpy as np
 
+from .pool import Numbers, Pool
 from .postings import Mask, Rows, Vectors
 
 __all__ = ["arrange", "centroid", "halves"]
@@ -20,6 +23,12 @@ ROUNDS = 6
 
 STEPS = 8
 """Steps of the clustering that splits a shard; more change little."""
+
+SAMPLE = 2**15
+"""Vectors that are clustered at most.  A larger group is split along the direction that a sample of it gives."""
+
+_PRIME = 2_654_435_761
+"""Its multiples are distinct and scattered modulo any smaller number."""
 
 
 def centroid(vectors: Vectors) -> Vectors:
@@ -35,73 +44,131 @@ def halves(vectors: Vectors) -> Mask:
 
     It begins with two vectors that are far apart, the same each time.
     """
-    count = len(vectors)
+    return _cut(vectors @ _find_direction(vectors))
+
+
+def _find_direction(vectors: Vectors) -> Vectors:
+    """Return the direction from the first of two clusters to the second."""
     left = vectors[int(np.argmin(vectors @ centroid(vectors)))]
     right = vectors[int(np.argmin(vectors @ left))]
-    second = np.zeros(count, np.bool_)
+    second = np.zeros(len(vectors), np.bool_)
     for _ in range(STEPS):
-        leaning = vectors @ (right - left)
-        size = int(np.clip(np.count_nonzero(leaning > 0), max(count // 4, 1), count - max(count // 4, 1)))
-        before, second = second, np.zeros(count, np.bool_)
-        second[np.argsort(-leaning, kind="stable")[:size]] = True
+        direction: Vectors = right - left
+        before, second = second, _cut(vectors @ direction)
         if (before == second).all():
             break
         left, right = centroid(vectors[~second]), centroid(vectors[second])
+    return direction
+
+
+def _cut(leaning: Vectors) -> Mask:
+    """Mark the positive scores, but at least a quarter of all and at most three quarters."""
+    count = len(leaning)
+    size = int(np.clip(np.count_nonzero(leaning > 0), max(count // 4, 1), count - max(count // 4, 1)))
+    second = np.zeros(count, np.bool_)
+    second[np.argsort(-leaning, kind="stable")[:size]] = True
     return second
 
 
-def arrange(centroids: Vectors, load: Callable[[int], Rows], loose: Rows, size: int, touched: Sequence[int] = ()) -> dict[int, Rows]:
+def arrange(
+    centroids: Vectors, load: Callable[[int], Rows], loose: Rows | Sequence[Rows], size: int, touched: Sequence[int] = ()
+) -> Mapping[int, Rows]:
     """Place `loose` postings.  Returns the new content of each shard that changes, by number; those from `len(centroids)` on are new.
 
-    `load` gives the present content of a shard, and `touched` are shards that are written anew in any case.
+    `load` gives the present content of a shard, and `touched` are shards that are written anew in any case.  The content of a shard is
+    copied together when it is looked up.
     """
-    changed = {number: load(number) for number in touched}
-    centers = list(centroids)
+    placement = _Placement(centroids, load, size, touched)
+    placement.place([loose] if isinstance(loose, Rows) else loose)
+    return placement
 
-    def put(rows: Rows, target: np.ndarray) -> None:
-        for number in np.unique(target).tolist():
-            content = changed[number] if number in changed else load(number)
-            changed[number] = Rows.joined([content, rows.take(target == number)])
 
-    if len(loose) and not centers:
-        centers.append(centroid(loose.vectors))
-        changed[0] = loose
-    elif len(loose):
-        put(loose, np.argmax(loose.vectors @ np.stack(centers).T, axis=1))
-    for _ in range(ROUNDS):
-        fresh = _split(changed, centers, size)
-        if not fresh:
-            break
-        table = np.stack(centers).T
+class _Placement(Mapping[int, Rows]):
+    """The members of each changed shard, as numbers of postings in a pool."""
+
+    def __init__(self, centroids: Vectors, load: Callable[[int], Rows], size: int, touched: Sequence[int]) -> None:
+        self._pool = Pool()
+        self._load, self._size = load, size
+        self._centers = list(centroids)
+        self._members = {number: self._pool.add(load(number)) for number in touched}
+
+    def __getitem__(self, number: int) -> Rows:
+        return self._pool.take(self._members[number])
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._members)
+
+    def __len__(self) -> int:
+        return len(self._members)
+
+    def place(self, sources: Sequence[Rows]) -> None:
+        loose = np.concatenate([self._pool.add(rows) for rows in sources])
+        if len(loose) and not self._centers:
+            self._centers.append(self._find_center(loose))
+            self._members[0] = loose
+        elif len(loose):
+            table = np.stack(self._centers).T
+            self._put(loose, np.concatenate([np.argmax(part @ table, axis=1) for part in self._pool.scan(loose, len(self._centers))]))
+        for _ in range(ROUNDS):
+            fresh = self._split()
+            if not fresh:
+                break
+            self._move_strays(fresh)
+        self._split()
+
+    def _put(self, postings: Numbers, targets: Numbers) -> None:
+        for number in np.unique(targets).tolist():
+            content = self._members[number] if number in self._members else self._pool.add(self._load(number))
+            self._members[number] = np.concatenate([content, postings[targets == number]])
+
+    def _move_strays(self, fresh: Sequence[int]) -> None:
+        """Move the postings of these shards that are nearer to another centroid."""
+        table = np.stack(self._centers).T
         moves = []
         for number in fresh:
-            scores = changed[number].vectors @ table
+            members = self._members[number]
+            scores = self._pool.take_vectors(members) @ table
             nearest = np.argmax(scores, axis=1)
             leaving = scores[np.arange(len(scores)), nearest] > scores[:, number] + 1e-6
             if leaving.any() and not leaving.all():
-                moves.append((changed[number].take(leaving), nearest[leaving]))
-                changed[number] = changed[number].take(~leaving)
-        for rows, target in moves:
-            put(rows, target)
-        for number, rows in changed.items():
-            if len(rows):
-                centers[number] = centroid(rows.vectors)
-    _split(changed, centers, size)
-    return changed
+                moves.append((members[leaving], nearest[leaving]))
+                self._members[number] = members[~leaving]
+        for postings, targets in moves:
+            self._put(postings, targets)
+        for number, members in self._members.items():
+            if len(members):
+                self._centers[number] = self._find_center(members)
 
+    def _split(self) -> list[int]:
+        """Split shards until none is too large.  Return the resulting shards."""
+        fresh: list[int] = []
+        waiting = [number for number in sorted(self._members) if len(self._members[number]) > self._size]
+        while waiting:
+            number = waiting.pop()
+            members = self._members[number]
+            second = self._halve(members)
+            self._centers.append(self._centers[number])
+            for target, part in ((number, members[~second]), (len(self._centers) - 1, members[second])):
+                self._members[target] = part
+                if len(part) > self._size:
+                    waiting.append(target)
+                else:
+                    self._centers[target] = self._find_center(part)
+                    fresh.append(target)
+        return sorted(fresh)
 
-def _split(changed: dict[int, Rows], centers: list[Vectors], size: int) -> list[int]:
-    """Split whatever is too large until nothing is.  Returns the shards that came out of it."""
-    fresh: list[int] = []
-    waiting = [number for number in sorted(changed) if len(changed[number]) > size]
-    while waiting:
-        number = waiting.pop()
-        rows = changed[number]
-        second = halves(rows.vectors)
-        for target, part in ((number, rows.take(~second)), (len(centers), rows.take(second))):
-            if target == len(centers):
-                centers.append(part.vectors[0])
-            changed[target] = part
-            centers[target] = centroid(part.vectors)
-            (waiting if len(part) > size else fresh).append(target)
-    return sorted(fresh)
+    def _halve(self, members: Numbers) -> Mask:
+        sample = self._sample(members)
+        if len(sample) == len(members):
+            return halves(sample)
+        direction = _find_direction(sample)
+        return _cut(np.concatenate([part @ direction for part in self._pool.scan(members)]))
+
+    def _find_center(self, members: Numbers) -> Vectors:
+        return centroid(self._sample(members))
+
+    def _sample(self, members: Numbers) -> Vectors:
+        """Return the vectors of these postings, or of `SAMPLE` of them.  A regular stride could follow a pattern in the input."""
+        if len(members) > SAMPLE:
+            members = members[np.sort(np.arange(SAMPLE, dtype=np.int64) * _PRIME % len(members))]
+        return self._pool.take_vectors(members)

@@ -9,6 +9,7 @@ Vectors are kept with length 1.  A dot product is then the cosine of the angle, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import islice
 from typing import Any, NamedTuple, Self
 
 import msgspec
@@ -18,6 +19,7 @@ from numpy.typing import ArrayLike, NDArray
 from .errors import InputError
 
 __all__ = ["LARGEST_DOCUMENT", "Mask", "Posting", "Rows", "Transaction", "Vectors", "as_documents", "as_vectors", "document_of"]
+__all__ += ["check_name", "rows_per_portion"]
 
 Mask = NDArray[np.bool_]
 Vectors = NDArray[np.float32]
@@ -25,6 +27,20 @@ Vectors = NDArray[np.float32]
 LARGEST_DOCUMENT = 2**128 - 1
 _LOW = 2**64 - 1
 _SPAN = 2**32 - 1
+
+
+def rows_per_portion(width: int) -> int:
+    """Return how many rows of `width` numbers to process at once, so that temporary arrays stay near 1 MiB."""
+    return max(2**18 // max(width, 32), 1)
+
+
+def check_name(name: str) -> str:
+    """Return the name of a document.  Raise InputError if UTF-8 cannot encode it."""
+    try:
+        name.encode()
+    except UnicodeEncodeError:
+        raise InputError(f"the name {name!r:.60} is not valid Unicode") from None
+    return name
 
 
 class Posting(NamedTuple):
@@ -72,19 +88,48 @@ class Rows:
         Raises:
             InputError: says which posting cannot be used, and why.
         """
-        listed = [Posting(*posting) for posting in postings]
-        for number, posting in enumerate(listed):
+        remaining, step = iter(postings), rows_per_portion(size)
+        portions = iter(lambda: [Posting(*posting) for posting in islice(remaining, step)], [])
+        return cls.collect((cls._check(listed, size, number * step) for number, listed in enumerate(portions)), size)
+
+    @classmethod
+    def _check(cls, listed: Sequence[Posting], size: int, first: int) -> Self:
+        """Convert one portion.  Errors count the postings from `first`."""
+        for number, posting in enumerate(listed, first):
             for what, value in (("start", posting.start), ("length", posting.length)):
                 if not isinstance(value, int | np.integer) or not 0 <= value <= _SPAN:
                     raise InputError(f"posting {number}: its {what} is {value!r}, and must be a whole number from 0 to {_SPAN}")
             if not isinstance(posting.name, str):
                 raise InputError(f"posting {number}: its name is {posting.name!r}, and must be a string")
         documents = as_documents([posting.document for posting in listed])
-        vectors = as_vectors([posting.vector for posting in listed], size)
+        vectors = as_vectors([posting.vector for posting in listed], size, first=first)
         spans = np.array([(posting.start, posting.length) for posting in listed], np.uint32).reshape(-1, 2)
         names = np.full(len(listed), "", object)
-        names[:] = [posting.name for posting in listed]
+        names[:] = [check_name(posting.name) for posting in listed]
         return cls(documents, spans, vectors, names)
+
+    @classmethod
+    def collect(cls, portions: Iterable[Rows], size: int = 0) -> Self:
+        """Join postings that arrive in portions.  `size` is the vector size of an empty result.
+
+        Unlike `joined`, this needs the memory of the result only once, because a `bytearray` grows in place.
+        """
+        documents, spans, vectors = bytearray(), bytearray(), bytearray()
+        names: list[str] = []
+        for rows in portions:
+            documents += rows.documents.tobytes()
+            spans += rows.spans.tobytes()
+            vectors += rows.vectors.tobytes()
+            names += rows.names.tolist()
+            size = rows.vectors.shape[1]
+        if not names:
+            return cls.none(size)
+        return cls(
+            np.frombuffer(documents, np.uint64).reshape(-1, 2),
+            np.frombuffer(spans, np.uint32).reshape(-1, 2),
+            np.frombuffer(vectors, np.float32).reshape(-1, size),
+            np.array(names, object),
+        )
 
     @classmethod
     def joined(cls, parts: Sequence[Rows]) -> Self:
@@ -111,8 +156,10 @@ class Rows:
             InputError: says which.
         """
         keys = self.keys()
-        found, first, counts = np.unique(keys, return_index=True, return_counts=True)
-        if len(found) < len(keys):
+        keys.sort()  # in place: `np.unique` takes several copies
+        if (keys[1:] == keys[:-1]).any():
+            keys = self.keys()
+            _, first, counts = np.unique(keys, return_index=True, return_counts=True)
             at = int(first[counts > 1].min())
             again = int(np.flatnonzero(keys == keys[at])[1])
             start, length = map(int, self.spans[at])
@@ -147,35 +194,42 @@ def as_documents(documents: Iterable[int]) -> NDArray[np.uint64]:
     return np.array(halves, np.uint64).reshape(-1, 2)
 
 
-def as_vectors(vectors: Any, size: int) -> Vectors:
-    """Vectors of length 1 from what a caller gave, one in each row.
+def as_vectors(vectors: Any, size: int, *, first: int = 0) -> Vectors:
+    """Vectors of length 1 from what a caller gave, one in each row.  Errors count the vectors from `first`.
 
     Raises:
         InputError: says which vector cannot be used, and why.
     """
     try:
         given = np.asarray(vectors)
-        numbers = given.astype(np.float64) if given.dtype.kind in "fiub" else None
     except ValueError:  # rows of different lengths
-        numbers = None
-    if numbers is None or (numbers.size and (numbers.ndim != 2 or numbers.shape[1] != size)):
-        raise InputError(_misfit(vectors, size))
-    numbers = numbers.reshape(-1, size)
+        raise InputError(_misfit(vectors, size, first)) from None
+    if given.dtype.kind not in "fiub" or (given.shape[:1] != (0,) and (given.ndim != 2 or given.shape[1] != size)):
+        raise InputError(_misfit(vectors, size, first))
+    given = given.reshape(len(given), size)
+    units, step = np.empty(given.shape, np.float32), rows_per_portion(size)
+    for start in range(0, len(given), step):
+        units[start : start + step] = _normalize(given[start : start + step].astype(np.float64, order="C"), first + start)
+    return units
+
+
+def _normalize(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
+    """Scale each row to length 1, in place.  Errors count the rows from `first`."""
     for wrong, what in ((np.isnan(numbers), "is not a number"), (np.isinf(numbers), "is infinite")):
         if wrong.any():
             row, column = map(int, np.argwhere(wrong)[0])
-            raise InputError(f"vector {row}: its number {column} {what}")
+            raise InputError(f"vector {first + row}: its number {column} {what}")
     largest = np.abs(numbers).max(axis=1, initial=0)
     if not largest.all():
-        raise InputError(f"vector {int(np.argmin(largest))} is all zeros: it has no direction, so nothing is near to it")
+        raise InputError(f"vector {first + int(np.argmin(largest))} is all zeros: it has no direction, so nothing is near to it")
     numbers /= largest[:, None]  # so that no square is too large or too small
     numbers /= np.sqrt(np.einsum("ij,ij->i", numbers, numbers))[:, None]
-    return numbers.astype(np.float32)
+    return numbers
 
 
-def _misfit(vectors: Any, size: int) -> str:
+def _misfit(vectors: Any, size: int, first: int) -> str:
     """Which of some vectors has not `size` numbers."""
-    for row, vector in enumerate(vectors):
+    for row, vector in enumerate(vectors, first):
         try:
             one = np.asarray(vector)
         except ValueError:

@@ -70,6 +70,7 @@ def test_damage_is_reported_refused_and_given_up(shardex, tmp_path):
         (("search", "nothing", "[1]"), "there is no index in nothing: create one with `shardex build`"),
         (("search", "index", "[1, 2]"), "vector 0 has 2 numbers, and the index has vectors of 3"),
         (("search", "index", "[1, 2"), "is no list of numbers"),
+        (("search", "index", "[" * 20_000), "nested too deeply"),
         (("search", "index", "[1, 2, 3]", "-k", "0"), "k is 0: it must be a whole number of at least 1"),
         (("search", "index", "missing.npy"), "missing.npy: No such file or directory"),
         (("build", "index", "a.jsonl"), "there is an index in index already"),
@@ -87,3 +88,33 @@ def test_bad_input_is_answered_with_a_sentence(shardex, tmp_path, arguments, say
     assert (code, out, complaint.count("\n")) == (3, "", 1)
     assert says in complaint
     assert not (tmp_path / "other").exists()
+
+
+def test_unprintable_names_are_quoted_and_can_be_removed_as_shown(shardex):
+    names = ["a\x1b[8m", "b\n1.0000  forged", "c\u202e\x9b\x7f", '"b\\n1.0000  forged"', '"plain"', "é"]
+    save("a.jsonl", {name: [1, number] for number, name in enumerate(names)})
+    shardex("build", "index", "a.jsonl")
+    lines = shardex("search", "index", "[1, 0]")[1].split("\n")[:-1]
+    assert all(line.isprintable() for line in lines)
+    shown = [line.partition("  ")[2] for line in lines]
+    assert (shown[0], shown[-2:]) == ('"a\\u001b[8m"', names[-2:])
+    assert [one["document"] for one in shardex("search", "index", "[1, 0]", "--json")[1]["found"]] == names
+    assert [shardex("remove", "index", name, "--json")[1]["postings"] for name in shown] == [5, 4, 3, 2, 1, 0]
+
+
+BAD_FILES = {
+    "deep.jsonl": b"[" * 20_000,
+    "deep-line.jsonl": b'{"id": 1, "vector": [1]}\n{"id": 2, "vector": ' + b"[" * 20_000 + b"]" * 20_000 + b"}",
+    "half-character.jsonl": b'{"id": "\\ud800", "vector": [1]}',
+    "twice.jsonl": b'{"id": "a\\n\\u001b", "vector": [1]}\n' * 2,
+    "long-number.json": b'[{"id": 1, "vector": [' + b"1" * 5000 + b"]}]",
+    "cut.npz": b"PK\x03\x04 and nothing else",
+    "new\nline.npy": b"",
+}
+
+
+@pytest.mark.parametrize("name", BAD_FILES)
+def test_a_bad_file_gets_one_printable_sentence(shardex, name):
+    Path(name).write_bytes(BAD_FILES[name])
+    code, _, complaint = shardex("build", "index", name)
+    assert (code, complaint[:-1].isprintable()) == (3, True)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 from argparse import Namespace
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from ..errors import DirectoryError, InputError
-from ..importing import document_id, read_postings, read_vectors
+from ..importing import document_id, read_vectors, stream_postings
 from ..index import Shardex
 from ..names import escape, quote_name, unquote_name
 from ..postings import Rows, Vectors, as_vectors
@@ -28,15 +28,19 @@ __all__ = ["COMMANDS"]
 
 def _read(files: Sequence[Path], size: int | None, first: int | None, tell: Progress) -> Rows:
     """The postings of some files.  Everything is read before anything is written."""
-    parts: list[Rows] = []
-    for path in files:
-        told = partial(tell, f"read {path.name}")
-        parts.append(read_postings(path, size, first=first, told=told))
-        size = parts[-1].vectors.shape[1]
-        first = None if first is None else first + len(parts[-1])
-    rows = Rows.joined(parts)
-    if len(parts) > 1:
+
+    def stream() -> Iterator[Rows]:
+        nonlocal size, first
+        for path in files:
+            for rows in stream_postings(path, size, first=first, told=partial(tell, f"read {path.name}")):
+                size, first = rows.vectors.shape[1], None if first is None else first + len(rows)
+                yield rows
+
+    rows = Rows.collect(stream())
+    try:
         rows.check_unique()
+    except InputError as error:
+        raise InputError(f"{', '.join(map(str, files))}, counted from 0: {error}") from None
     return rows
 
 
