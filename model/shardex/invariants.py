@@ -8,6 +8,7 @@ a transaction is there whole, or not at all    `WholeTransactions`
 what was refused is not there                  `RefusedStaysAway`
 no transaction is missing without a report     `GapsAreReported`
 nothing is given up while disks are sound      `FilesIntact`
+verifying finds every loss, and nothing else   `VerifyIsRight`
 a search ranks as brute force does             `ExactIsBruteForce`
 =============================================  ====================================================================================
 
@@ -40,6 +41,7 @@ __all__ = [
     "GapsAreReported",
     "RefusedStaysAway",
     "RemovedStaysAway",
+    "VerifyIsRight",
     "WholeTransactions",
     "found",
     "starts",
@@ -50,7 +52,7 @@ VECTOR_SIZE = 4
 TOLERANCE = 1e-4
 """By how much scores may differ: the index computes with 32 bits, and they are told with five digits."""
 
-DAMAGING = frozenset({"bit-rot", "truncated-file"})
+DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file"})
 """Kinds of fault that damage what was durable.  What is lost by them must be reported."""
 
 HOPELESS = frozenset({"misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
@@ -183,6 +185,8 @@ class _Past:
         self.counts: dict[Text, int] = {}
         self.hopeless = ""
         """The kind of fault after which nothing is demanded, once it has struck."""
+        self.damaged = False
+        """Whether a fault has damaged a file."""
         self.given_up = False
         """Whether postings are lost of which nobody can say whose they are."""
         self.lost: list[tuple[int, int]] = []
@@ -193,12 +197,15 @@ class _Past:
         if isinstance(event, Incident) and event.kind == "strike":
             if event.detail.get("fault") in HOPELESS:
                 self.hopeless = self.hopeless or str(event.detail["fault"])
-            if event.detail.get("fault") in DAMAGING:
+            self.damaged = self.damaged or event.detail.get("fault") in DAMAGING
+            if event.detail.get("fault") == "bit-rot":
                 # If nothing is written behind the last record, and a bit of it rots, it looks like one that was never acknowledged.
                 durable = (write for write in self.writes.values() if write.ok and self.unsynced.is_durable(write))
                 last = max([cast("int", write.result) for write in durable], default=0)
                 self.lost.append((last, 2**63))
         if isinstance(event, Observe):
+            if self.damaged and event.values.get("unchecked"):  # the index has said that it cannot know its end
+                self.lost.append((1, 2**63))
             for first, last, postings in cast("tuple[tuple[int, int, int], ...]", event.values.get("lost", ())):
                 self.lost.append((first, last or 2**63))
                 self.given_up = self.given_up or bool(postings)
@@ -459,6 +466,51 @@ class _Numbers:
         if self._past.hopeless:
             return Verdict(self._name, Status.VALID, excused(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{len(self._given)} transactions were acknowledged, and none is missing without a report")
+
+
+@dataclass(frozen=True)
+class VerifyIsRight:
+    """Verifying an index finds something wrong if acknowledged transactions are missing, and nothing after a mere crash.
+
+    Formula: a host that observes `verified` without `findings` has every durable transaction that was not reported lost.  It observes
+    `findings` only after a fault that damages files.  Evidence: `false-success`, `false-alarm`.  Cost: a look-up per transaction and start.
+    """
+
+    name: str = "VerifyIsRight"
+
+    def start(self) -> Monitor:
+        """Return a fresh monitor."""
+        return _Verifications(self.name)
+
+
+class _Verifications:
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._past = _Past()
+        self._count = 0
+
+    def feed(self, event: Event) -> Verdict | None:
+        past = self._past
+        past.feed(event)
+        if not isinstance(event, Observe) or "verified" not in event.values or past.hopeless:
+            return None
+        self._count += 1
+        last, findings = cast("int", event.values["verified"]), cast("tuple[str, ...]", event.values["findings"])
+        if findings and not past.damaged:
+            evidence = Evidence("false-alarm", findings, (), (event.index,), (event.host,))
+            return Verdict(self._name, Status.INVALID, f"no file was damaged, and verifying reports: {findings[0]}", evidence)
+        for write in () if findings else past.writes.values():
+            number = cast("int", write.result)
+            if write.ok and number > last and past.unsynced.is_durable(write) and not past.excused(number):
+                reason = f"verifying finds nothing wrong with an index that ends at transaction {last}, and {number} was acknowledged"
+                evidence = Evidence("false-success", (write.describe(),), (write.id,), (event.index,), (event.host,))
+                return Verdict(self._name, Status.INVALID, reason, evidence)
+        return None
+
+    def finish(self) -> Verdict:
+        if self._past.hopeless:
+            return Verdict(self._name, Status.VALID, excused(self._past.hopeless))
+        return Verdict(self._name, Status.VALID, f"{self._count} verifications, and none missed a loss or raised a false alarm")
 
 
 @dataclass(frozen=True)

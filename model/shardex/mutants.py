@@ -15,7 +15,7 @@ import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
 from ..wal.ordinary import sync_directory
-from ..wal.planted import EndsEarly, Patient, Unsettled
+from ..wal.planted import EndsEarly, IgnoresMark, Patient, Unsettled
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
 from .flushing import Flush
@@ -23,9 +23,10 @@ from .index import Shardex
 from .manifest import Entry, Lost, Manifest, write_manifest
 from .postings import Rows, Transaction, Vectors, as_documents
 from .replay import Replay
-from .scenario import RottingDisk, ShardexScenario
+from .scenario import LostFiles, RottingDisk, ShardexScenario
 from .search import Found, Part, View
 from .shard import encode
+from .verification import Verification, Verifier
 
 __all__ = [
     "AnswerBeforeFsync",
@@ -36,6 +37,7 @@ __all__ = [
     "KeptThoughRefused",
     "LogCutBeforeManifest",
     "ManifestBeforeShards",
+    "NewestSegmentNotMissed",
     "RemovalsForgotten",
     "ReplaysTheLastAgain",
     "RestOfShardDropped",
@@ -45,6 +47,7 @@ __all__ = [
     "SpareNotSynced",
     "TransactionInPieces",
     "UpdateStaysRemoved",
+    "VerifySkipsTheLog",
 ]
 
 
@@ -449,3 +452,40 @@ class SpareNotSynced(ShardexScenario):
         """With the log that is in a hurry."""
 
         log_type = Unsettled
+
+
+class NewestSegmentNotMissed(LostFiles):
+    """The log is not compared with its end mark, so it ends with the newest segment that exists.
+
+    Each segment shows where its predecessor ends, so a missing one in the middle is noticed.  The newest one has no successor.
+
+    Minimal trigger: 3 actions (add; its segment is deleted; the process is killed).
+    """
+
+    minimal: ClassVar[int] = 3
+
+    class index(Shardex):  # noqa: N801
+        """With the log that trusts its directory."""
+
+        log_type = IgnoresMark
+
+
+class _ShardsOnly(Verifier):
+    def check_log(self, manifest: Manifest) -> tuple[list[str], list[str], list[tuple[int, bytes]]]:
+        return [], [], super().check_log(manifest)[2]
+
+
+class VerifySkipsTheLog(LostFiles):
+    """Verifying reads the log as far as it can, and checks only the shards.
+
+    A gap in the middle is still noticed, because the next transaction does not follow.  A lost end is not, and all seems well.
+
+    Minimal trigger: 3 actions (add; its segment is deleted; the process is killed).
+    """
+
+    minimal: ClassVar[int] = 3
+
+    @staticmethod
+    def verify(directory: str) -> Verification:
+        """Verify without the findings of the log."""
+        return _ShardsOnly(directory).run()

@@ -12,7 +12,7 @@ Their vectors are hashes of what they are called.  A search asks for all posting
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from importlib import import_module
@@ -28,6 +28,7 @@ from ...properties.verdict import Property
 from ...sim import faults
 from ...sim.host import Host, Program
 from ...sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, operation, planted, unique
+from ..wal.scenario import missing_files
 from .errors import DamageError, DirectoryError, StorageError, UnknownOutcomeError
 from .invariants import (
     DAMAGING,
@@ -39,6 +40,7 @@ from .invariants import (
     GapsAreReported,
     RefusedStaysAway,
     RemovedStaysAway,
+    VerifyIsRight,
     WholeTransactions,
     found,
     starts,
@@ -48,8 +50,9 @@ from .settings import Config
 
 if TYPE_CHECKING:
     from .index import Shardex
+    from .verification import Verification
 
-__all__ = ["PlainlyOpened", "RottingDisk", "ShardexScenario"]
+__all__ = ["LostFiles", "PlainlyOpened", "RottingDisk", "ShardexScenario"]
 
 SERVER = "index"
 SETTINGS = Config(vector_size=VECTOR_SIZE, shard_size=6, segment_size=4096, pending=5)
@@ -61,8 +64,8 @@ PADDING = 800
 """Makes names so long that segments of the log are full after a few transactions."""
 
 
-def server(index_type: type[Shardex] | None) -> Program:
-    """The program of a host that has an index, and carries out what clients ask for."""
+def server(index_type: type[Shardex] | None, verify: Callable[[str], Verification | None] = lambda _: None) -> Program:
+    """The program of a host that has an index, and carries out what clients ask for.  It runs `verify` before each opening."""
 
     async def program(host: Host) -> None:
         requests = Requests()
@@ -70,6 +73,7 @@ def server(index_type: type[Shardex] | None) -> Program:
         while True:
             host.observe(phase="recovery")
             try:
+                observe_verification(host, verify)
                 index = opened(host, index_type, plainly=plainly)
             except (DirectoryError, StorageError) as error:  # its disk is full, or fails
                 host.observe(refused=str(error))
@@ -83,6 +87,13 @@ def server(index_type: type[Shardex] | None) -> Program:
             plainly = plainly and not damaged  # opening it does not look into shards, so it would be damaged again
 
     return program
+
+
+def observe_verification(host: Host, verify: Callable[[str], Verification | None]) -> None:
+    """Verify the host's index, if it has one, and observe the result."""
+    with suppress(DirectoryError):
+        if (result := verify("index")) is not None:
+            host.observe(verified=result.transactions, findings=result.wrong, unchecked=result.unchecked)
 
 
 def opened(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
@@ -102,15 +113,18 @@ def opened(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Sh
         except DamageError as error:
             refused = (str(error),)
         else:
-            host.observe(lost=(), wrong=(), transactions=index.transactions)
+            observe_opening(host, index, ())
             return index
     index = recovery.recover(progress)
-    given_up = recovery.statistics.lost
-    lost = tuple((one.first, one.last, one.postings) for one in given_up)
-    wrong = refused or (() if recovery.statistics.consistent else recovery.validate_consistency(index))
-    files: dict[str, Value] = {"files": tuple((one.file, one.why) for one in given_up)} if given_up else {}
-    host.observe(lost=lost, wrong=wrong, transactions=index.transactions, **files)
+    observe_opening(host, index, refused or (() if recovery.statistics.consistent else recovery.validate_consistency(index)))
     return index
+
+
+def observe_opening(host: Host, index: Shardex, wrong: tuple[str, ...]) -> None:
+    """Observe an opened index with all its losses.  The recovery that found a loss may have crashed before it could report it."""
+    lost = tuple((one.first, one.last, one.postings) for one in index.lost)
+    files: dict[str, Value] = {"files": tuple((one.file, one.why) for one in index.lost)} if lost else {}
+    host.observe(lost=lost, wrong=wrong, transactions=index.transactions, **files)
 
 
 def told(host: Host, phase: str, done: int, total: int) -> None:
@@ -234,6 +248,8 @@ class ShardexScenario(Scenario):
         "HalfWrittenManifest",
         "RestOfShardDropped",
         "SpareNotSynced",
+        "NewestSegmentNotMissed",
+        "VerifySkipsTheLog",
     )
 
     hosts: Mapping[str, Program] = {SERVER: server(None)}
@@ -246,7 +262,12 @@ class ShardexScenario(Scenario):
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        cls.hosts = {SERVER: server(cls.index)}
+        cls.hosts = {SERVER: server(cls.index, cls.verify)}
+
+    @staticmethod
+    def verify(directory: str) -> Verification | None:  # noqa: ARG004  # for subclasses
+        """Verify the index before each opening, or return None to skip that."""
+        return None
 
     @operation(document=unique, count=(1, 2, 3), weight=5.0)
     async def add(self, client: Client, document: int, count: int) -> Value:
@@ -310,6 +331,21 @@ class RottingDisk(ShardexScenario):
     faults = ShardexScenario.faults | faults.bit_rot()
     properties = (NoDuplicates(found), GapsAreReported())
     liveness = ()
+
+
+class LostFiles(ShardexScenario):
+    """The same with files that are cut or deleted.  The index is verified before each opening, and every loss must be reported."""
+
+    faults = ShardexScenario.faults | faults.truncated_files() | missing_files()
+    properties = (VerifyIsRight(), FilesIntact(), GapsAreReported(), AcknowledgedIsFound(), NoDuplicates(found))
+    liveness = ()
+
+    @staticmethod
+    def verify(directory: str) -> Verification:
+        """Verify the index as `shardex verify` does."""
+        from .verification import Verifier  # noqa: PLC0415  # needs numpy
+
+        return Verifier(directory).run()
 
 
 class PlainlyOpened(ShardexScenario):

@@ -80,11 +80,13 @@ class Verifier:
         """Return what is wrong with the log, what could not be checked, and its readable records."""
         report, records = read_log(self.directory / LOG, open_mark(self.directory))
         wrong = [str(damage) for damage in find_damage(self.directory, manifest, report)]
-        absent = f"{self.directory / END_MARK} is missing or damaged, so a lost newest segment would go unnoticed; the next write restores it"
+        absent = f"{self.directory / END_MARK} is missing or damaged, so a lost newest segment would go unnoticed; a writer restores it"
         return wrong, [] if report.marked else [absent], records
 
     def _verify(self, manifest: Manifest, damaged: tuple[str, ...], progress: Progress | None) -> Verification:
         wrong, unchecked, records = self.check_log(manifest)
+        if not wrong and not find_segments(self.directory / LOG):  # creating the index stopped, perhaps between the two manifests
+            damaged = ()
         replay = Replay(self.directory, manifest, Changes(manifest.config.vector_size), strict=True, progress=progress)
         try:
             replay.take_in(records, len(records))

@@ -61,6 +61,10 @@ def _find_file(symbol: str) -> str:
     except KeyError:  # the pool does not find methods and fields that way
         parent, _, member = symbol.rpartition(".")
         try:
-            return str(POOL.FindServiceByName(parent).methods_by_name[member].containing_service.file.name)
+            service = POOL.FindServiceByName(parent)
         except KeyError:
-            return str(POOL.FindFieldByName(symbol).file.name)
+            POOL.FindFieldByName(symbol)
+        else:
+            if member not in service.methods_by_name:
+                raise KeyError(symbol)
+        return str(POOL.FindFileContainingSymbol(parent).name)

@@ -43,6 +43,7 @@ __all__ = [
     "ReadsGoOn",
     "RecordsLinearizable",
     "ReplayIsState",
+    "ReplaysFinish",
     "Serializable",
     "StartsAgain",
     "answered",
@@ -53,7 +54,7 @@ RECORDS = ("a:x", "a:y", "b:z")
 """All records that a scenario's clients use, as agent:key."""
 
 WRITES = ("write", "stage")
-DAMAGING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
+DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
 """Kinds of fault after which no single host can keep its promises."""
 
 DELAYING = frozenset({"delay", "loss", "reorder", "throttle", "hold", "corrupt"})
@@ -275,12 +276,12 @@ class _Idle(_Sound):
 
 @dataclass(frozen=True)
 class DamageIsTold:
-    """A bit that flips in the middle of the log costs no transaction silently: the daemon refuses to start, or has them all.
+    """A flipped bit, a cut file or a deleted file costs no transaction silently: the daemon refuses to start, or has them all.
 
     What rots in the last record of the log cannot be told from a write that a crash interrupted; so that much may be missing.
 
-    Formula: after one bit flipped, the `commit_ts` that a host with an event log observes as `recovered` is at least what it had before its
-    last commit.  Evidence: `silent`.  Cost: a look-up per event.
+    Formula: after exactly one such fault, the `commit_ts` that a host with an event log observes as `recovered` is at least what it had.
+    After a flipped bit it is at least what it had before its last commit.  Evidence: `silent`.  Cost: a look-up per event.
     """
 
     name: str = "DamageIsTold"
@@ -290,30 +291,35 @@ class DamageIsTold:
         return _Told(self.name)
 
 
+_DETECTABLE = {
+    "bit-rot": ("a bit flips", "a bit flipped"),
+    "truncated-file": ("a file is cut", "a file was cut"),
+    "missing-file": ("a file is deleted", "a file was deleted"),
+}
+"""Kinds of fault that the daemon must notice, each described in the present and in the past tense."""
+
+
 class _Told(_Monitor):
-    held = "no daemon came back without transactions, as if it had them all, after one bit had flipped"
+    held = "no daemon came back without transactions, as if it had them all, after one file was damaged"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
-        self.flipped = 0
-        self.flip = 0.0
-        """When the last bit did."""
-        self.others = False
+        self.strikes: list[tuple[str, float]] = []
+        """The kind and the time of each damaging fault."""
         self.had: dict[str, tuple[int, int, int]] = {}
         """By host: what was committed before the last commit, what is committed, and the event that told it."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail["fault"] in DAMAGING:
-            if event.detail["fault"] == "bit-rot":
-                self.flipped, self.flip = self.flipped + 1, event.time
-            self.others = self.others or event.detail["fault"] != "bit-rot"
+            self.strikes.append((str(event.detail["fault"]), event.time))
         elif isinstance(event, Observe) and "recovered" in event.values:
             now = cast("int", event.values["recovered"])
             before, had, index = self.had.get(event.host, (0, 0, 0))
             self.had[event.host] = now, now, event.index
-            if now < before and self.flipped == 1 and not self.others and event.values["storage"] == "log":
-                reason = f"{event.host} had {had} transactions, a bit flipped, and it came back with {now} as if that were all"
-                lines = f"{self.flip:.3f} s   a bit flips", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
+            kind, time = self.strikes[0] if len(self.strikes) == 1 else ("", 0.0)
+            if kind in _DETECTABLE and now < (before if kind == "bit-rot" else had) and event.values["storage"] == "log":
+                reason = f"{event.host} had {had} transactions, {_DETECTABLE[kind][1]}, and it came back with {now} as if that were all"
+                lines = f"{time:.3f} s   {_DETECTABLE[kind][0]}", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
                 return Verdict(self.name, Status.INVALID, reason, Evidence("silent", lines, (), (index, event.index), (event.host,)))
         elif isinstance(event, Observe) and "committed" in event.values:
             now = cast("int", event.values["committed"])
@@ -324,6 +330,45 @@ class _Told(_Monitor):
 
     def look(self, operation: Operation) -> None:
         """Only the host tells."""
+
+
+@dataclass(frozen=True)
+class ReplaysFinish:
+    """Replays that share a connection all finish, in messages that a client with a limit of `limit` bytes accepts.
+
+    Formula: no `replay_twice` returns a stalled replay, unless a disk was slow, or a message above the limit.  Evidence: `stalled`,
+    `too-large`.  Cost: a look-up per operation.
+    """
+
+    limit: int
+    name: str = "ReplaysFinish"
+
+    def start(self) -> Monitor:
+        """Return a fresh monitor."""
+        return _Finishing(self.name, self.limit)
+
+
+class _Finishing(_Monitor):
+    held = "no replay on a shared connection stalled, or had a message that is too large"
+
+    def __init__(self, name: str, limit: int) -> None:
+        super().__init__(name)
+        self.limit = limit
+        self.slow = False
+
+    def feed(self, event: Event) -> Verdict | None:
+        self.slow = self.slow or (isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "slow-disk")
+        return super().feed(event)
+
+    def look(self, operation: Operation) -> Verdict | None:
+        if not operation.ok or operation.function != "replay_twice":
+            return None
+        stalled, largest = cast("tuple[int, int]", operation.result)
+        if stalled and not self.slow:
+            return self.invalid("stalled", f"{stalled} of 2 replays stalled on a connection that answered other calls", operation)
+        if largest > self.limit:
+            return self.invalid("too-large", f"a replay sent a message of {largest} bytes, and clients accept {self.limit}", operation)
+        return None
 
 
 # -- transactions -------------------------------------------------------------------------------------

@@ -17,25 +17,30 @@ from msgspec.structs import replace
 from ..wal import SegmentedLog
 from ..wal.end_mark import End, EndMark
 from ..wal.ordinary import replace_ordinary
-from ..wal.planted import EndsEarly, Patient
+from ..wal.planted import EndsEarly, IgnoresMark, Patient
 from ..wal.reading import Segment
 from ..wal.segment import FRAME_SIZE, Survey, encode_frames
 from .events import encode_archive, pack
+from .grpc_server import Server, Wakeup
 from .records import Cell, Changes, RecordKey, Records, Transaction
 from .recovery import Recovery
-from .scenario import RottingDisk, SimulatedEngine, SimulatedLog, StatehouseScenario
+from .scenario import EVENT_LIMIT, LostFiles, RottingDisk, SharedConnection, SimulatedEngine, SimulatedLog, StatehouseScenario
+from .server import Service
 from .storage import Tail
 from .transactions import Expired, Transactions
 
 __all__ = [
     "AnswerBeforeFsync",
     "CommitAppliedAgain",
+    "CommitNeverSplit",
     "CompactionForgetsLateCommits",
     "DamageTakenForTornTail",
     "DeadlineAfterCommit",
     "FsyncRetried",
     "LeftoverTrusted",
     "LogCutBeforeArchive",
+    "NewestSegmentNotMissed",
+    "OneStreamWoken",
     "PartialRecordKept",
     "RecordPerChange",
     "RecoveryNotIdempotent",
@@ -416,3 +421,66 @@ class DeadlineAfterCommit(StatehouseScenario):
 
 def _expired(told: Callable[[object], None], txn_id: str, _commit_ts: int) -> None:
     told(Expired(f"transaction {txn_id} has expired"))
+
+
+class NewestSegmentNotMissed(LostFiles):
+    """The log is not compared with its end mark, so it ends with the newest segment that exists.
+
+    The file `committed` seems to cover that case.  But it is not synced, and a power loss is when a file system check deletes files.
+
+    Minimal trigger: 3 actions (write; its segment is deleted; the host loses power).
+    """
+
+    minimal: ClassVar[int] = 3
+
+    class engine(SimulatedEngine):  # noqa: N801
+        """With that log."""
+
+        class log_type(SimulatedLog):  # noqa: N801
+            """Trusts the directory."""
+
+            wal_type = IgnoresMark
+
+
+class _LastWaiterOnly(Wakeup):
+    async def wait(self) -> None:
+        self._event = None
+        await super().wait()
+
+
+class OneStreamWoken(SharedConnection):
+    """Each stream that waits for its flow-control window replaces the connection's wake-up event.
+
+    That works for one replay at a time, which is all that the client for trio does.  With two, the first waits for an event that is
+    never set.
+
+    Minimal trigger: 2 actions (write; two replays on one connection).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class service(Service):  # noqa: N801
+        """With that server."""
+
+        event_limit = EVENT_LIMIT
+
+        class server_type(Server):  # noqa: N801
+            """Remembers one waiter."""
+
+            wakeup_type = _LastWaiterOnly
+
+
+class CommitNeverSplit(SharedConnection):
+    """A replay sends each commit as one message, however large.
+
+    Each write is below the clients' limit, but their sum is not.  The commit is accepted, and no replay gets past it.
+
+    Minimal trigger: 2 actions (write two records; two replays on one connection).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class service(Service):  # noqa: N801
+        """Knows nothing of the clients' limit."""
+
+        event_limit = 2**31

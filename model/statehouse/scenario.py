@@ -22,11 +22,14 @@ from ...properties.verdict import Property
 from ...sim import faults
 from ...sim.host import Host, Program
 from ...sim.scenario import Client, Failed, Scenario, Unknown, operation, planted, unique
+from ..wal.scenario import missing_files
 from .client import ConnectionError as ConnectionFailed
 from .client import ReplayEvent, Statehouse, StatehouseError, StateResult, Transaction, UnknownOutcomeError
 from .daemon import live
 from .engine import DamageError, DirectoryError, Engine, Settings
 from .engine import UnknownOutcomeError as InDoubtError
+from .grpc_channel import LostError
+from .grpc_status import RpcError
 from .invariants import (
     DAMAGING,
     RECORDS,
@@ -38,6 +41,7 @@ from .invariants import (
     ReadsGoOn,
     RecordsLinearizable,
     ReplayIsState,
+    ReplaysFinish,
     Serializable,
     StartsAgain,
     answered,
@@ -45,10 +49,12 @@ from .invariants import (
 )
 from .records import Changes
 from .records import Transaction as Committed
+from .server import Service
+from .shared_replays import replay_twice
 from .storage_log import EventLog
 from .supervisor import Supervisor
 
-__all__ = ["FsyncOff", "RottingDisk", "SimulatedEngine", "SimulatedLog", "StatehouseScenario"]
+__all__ = ["FsyncOff", "LostFiles", "RottingDisk", "SharedConnection", "SimulatedEngine", "SimulatedLog", "StatehouseScenario"]
 
 ADDRESS = "db:50051"
 PADDING = "." * 900
@@ -56,6 +62,9 @@ PADDING = "." * 900
 
 PORTION = 1000
 """Bytes of a replay that are sent at once, so that one of a few transactions can break off in the middle."""
+
+EVENT_LIMIT = 1500
+"""Bytes of a replay's message in `SharedConnection`.  One change fits, and two do not."""
 
 ATTEMPTS = 4
 """How often a client asks what has become of a commit, as the manual advises."""
@@ -139,7 +148,7 @@ class SimulatedEngine(Engine):
             self.tell(phase="idle")
 
 
-def daemon(engine_type: type[SimulatedEngine]) -> Program:
+def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Service) -> Program:
     """The program of a host that runs a supervised daemon."""
 
     async def program(host: Host) -> None:
@@ -155,10 +164,13 @@ def daemon(engine_type: type[SimulatedEngine]) -> Program:
         def log(line: str) -> None:
             host.observe(log=line)
 
+        def ready(_: str) -> None:
+            host.observe(phase="idle")
+
         async def service() -> None:
             host.observe(phase="recovery")
             try:
-                await live(settings, log=log, engine_type=told, ready=lambda _: host.observe(phase="idle"), portion=PORTION)
+                await live(settings, log=log, engine_type=told, ready=ready, portion=PORTION, service_type=service_type)
             except (DamageError, DirectoryError) as error:
                 host.observe(refused=(type(error).__name__, str(error)))
                 raise
@@ -177,6 +189,7 @@ class StatehouseScenario(Scenario):
 
     name = "statehouse"
     engine: ClassVar[type[SimulatedEngine]] = SimulatedEngine
+    service: ClassVar[type[Service]] = Service
     tolerates = 1
     faults = faults.kills() | faults.power_losses() | faults.full_disks() | faults.fsync_errors() | faults.slow_disks()
     phases = ("recovery", "transaction", "commit", "snapshot", "compaction", "idle")
@@ -203,6 +216,9 @@ class StatehouseScenario(Scenario):
         "DeadlineAfterCommit",
         "DamageTakenForTornTail",
         "UndecidedIsAborted",
+        "NewestSegmentNotMissed",
+        "OneStreamWoken",
+        "CommitNeverSplit",
     )
     properties: Sequence[Property] = (
         StartsAgain(),
@@ -222,7 +238,7 @@ class StatehouseScenario(Scenario):
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        cls.hosts = {"db": daemon(cls.engine)}
+        cls.hosts = {"db": daemon(cls.engine, cls.service)}
 
     # -- writing ----------------------------------------------------------------------------------
 
@@ -310,6 +326,41 @@ class RottingDisk(StatehouseScenario):
     faults = StatehouseScenario.faults | faults.bit_rot()
     properties = (DamageIsTold(),)
     liveness = ()
+
+
+class LostFiles(StatehouseScenario):
+    """The same with files that are cut or deleted.  The daemon must refuse to start, or have all transactions."""
+
+    faults = StatehouseScenario.faults | faults.truncated_files() | missing_files()
+    settings: ClassVar[Mapping[str, Sequence[Value]]] = {**StatehouseScenario.settings, "storage": ("log",)}
+    properties = (DamageIsTold(),)
+    liveness = ()
+
+
+class SharedConnection(StatehouseScenario):
+    """The same with clients that behave like the public one: replays share a connection, and a message has a size limit.
+
+    The limit is small, so most commits are replayed in parts, and a crash can come between two of them.
+    """
+
+    class service(Service):  # noqa: N801  # the attribute that it overrides
+        """Splits commits at the small limit."""
+
+        event_limit = EVENT_LIMIT
+
+    faults = faults.kills() | faults.power_losses()
+    properties = (*StatehouseScenario.properties, ReplaysFinish(limit=EVENT_LIMIT))
+
+    @operation(agent=("a", "b"), weight=2.0, timeout=5.0)
+    async def replay_twice(self, client: Client, agent: str) -> tuple[int, int]:  # noqa: ARG002  # it has its own connection
+        """Run two replays on one connection.  Return how many stalled, and the bytes of the largest message."""
+        try:
+            stalled, largest = await replay_twice(ADDRESS, agent)
+        except LostError as error:
+            raise Unknown(str(error)) from None
+        except RpcError as error:
+            raise Failed(error.message) from None
+        return stalled, largest
 
 
 class FsyncOff(StatehouseScenario):

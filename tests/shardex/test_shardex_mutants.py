@@ -8,9 +8,12 @@ from typing import NamedTuple
 import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule
+from killpoint.explore.campaign import search
+from killpoint.model.shardex import CrashRecovery, Verification
 from killpoint.model.shardex.errors import StorageError
 from killpoint.model.shardex.index import Shardex
-from killpoint.model.shardex.scenario import PlainlyOpened, ShardexScenario
+from killpoint.model.shardex.scenario import LostFiles, PlainlyOpened, ShardexScenario
+from killpoint.model.wal.scenario import MissingFile
 from killpoint.properties import Outcome
 from killpoint.properties.history import Value
 from killpoint.sim.faults import BitRot, DiskFull, FsyncError, Kill, PowerLoss
@@ -33,6 +36,8 @@ def power_loss(at: float, keep: str = "none", boundary: Boundary | None = None) 
 
 
 KILL = Kill(target=INDEX)
+SEGMENT = "index/log/0000000001-00000000000000000001.kwl"
+LOST_SEGMENT = (add(0.1, 1), Inject(0.2, MissingFile(target=INDEX, file=SEGMENT)), Inject(0.3, KILL))
 
 
 class Trigger(NamedTuple):
@@ -99,6 +104,8 @@ TRIGGERS = {
         (power_loss(0.05, boundary=Boundary(INDEX, "disk:rename", 6)), add(0.1, 1, 3), add(0.2, 2, 3), add(0.3, 3, 3)),
         {"plainly": True},
     ),
+    "newest-segment-not-missed": Trigger("GapsAreReported", LOST_SEGMENT),
+    "verify-skips-the-log": Trigger("VerifyIsRight", LOST_SEGMENT),
 }
 
 
@@ -111,6 +118,22 @@ def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     failure = run(schedule.replace(mutant=name), ShardexScenario).failure
     assert failure is not None
     assert failure.name == found_by
+
+
+def test_verifying_is_right_when_files_are_lost() -> None:
+    assert run(Schedule("shardex", seed=1, actions=LOST_SEGMENT), LostFiles).failure is None
+    assert search(LostFiles, seed=1, examples=15) is None
+
+
+def test_a_verification_that_takes_a_crash_for_damage_fails() -> None:
+    class Anxious(LostFiles):
+        @staticmethod
+        def verify(directory: str) -> Verification:
+            return Verification(CrashRecovery(directory).detect_crash(), transactions=1)
+
+    failure = run(Schedule("shardex", seed=1, actions=(add(0.1, 1), power_loss(0.2))), Anxious).failure
+    assert failure is not None
+    assert (failure.name, failure.evidence.kind) == ("VerifyIsRight", "false-alarm")
 
 
 def test_the_file_that_a_recovery_gives_up_is_told() -> None:

@@ -200,8 +200,8 @@ def test_a_lost_newest_segment_is_refused_even_without_the_commit_mark(damage, f
         for number in range(1, COMMITS + 1):
             await commit(engine, number)
         await engine.close()
-        Path("/data/committed").unlink(missing_ok=True)  # a power loss can leave it behind
-        *older, newest = sorted(Path("/data/events").glob("*.kwl"))
+        write("/data/committed", b"")  # a power loss can leave it so
+        *older, newest = sorted(Path(name) for name in files() if name.endswith(".kwl"))
         damage(newest)
         with pytest.raises(DamageError, match=newest.name):
             await Small.open(settings, log=lambda _: None)

@@ -11,7 +11,9 @@ from typing import NamedTuple
 import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule
-from killpoint.model.statehouse.scenario import RottingDisk, StatehouseScenario
+from killpoint.explore.campaign import search
+from killpoint.model.statehouse.scenario import LostFiles, RottingDisk, SharedConnection, StatehouseScenario
+from killpoint.model.wal.scenario import MissingFile
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import BitRot, DiskFull, FsyncError, Kill, PowerLoss, SlowDisk
 from killpoint.sim.schedule import Action
@@ -33,6 +35,7 @@ CRASHED = Inject(1.0, Kill(target="db", duration=0.01))
 
 
 SEGMENT = "statehouse-data/events/0000000001-00000000000000000001.kwl"
+REPLAY_TWICE = Call(0.5, "c1", "replay_twice", {"agent": "a"})
 SNAPSHOTS = {"snapshot_interval": 1}
 
 
@@ -89,6 +92,11 @@ TRIGGERS = {
         (write(0.3, 1), write(0.4, 2), Inject(0.6, BitRot(target="db", file=SEGMENT, place=8 * 500)), LOST_POWER),
         clean=RottingDisk,
     ),
+    "newest-segment-not-missed": Trigger(
+        "DamageIsTold", (write(0.3, 1), Inject(0.6, MissingFile(target="db", file=SEGMENT)), LOST_POWER), clean=LostFiles
+    ),
+    "one-stream-woken": Trigger("ReplaysFinish", (write(0.3, 1), REPLAY_TWICE), clean=SharedConnection),
+    "commit-never-split": Trigger("ReplaysFinish", (write(0.3, 1), REPLAY_TWICE), clean=SharedConnection),
 }
 
 
@@ -111,3 +119,8 @@ def test_every_mutant_tells_its_story_and_its_minimal_trigger() -> None:
         assert mutant.minimal == len(trigger.actions), name
         assert f"Minimal trigger: {mutant.minimal} actions" in mutant.__doc__
         assert len(mutant.__doc__.strip().splitlines()) > 3, f"{name} has no story"
+
+
+@pytest.mark.parametrize("scenario", [LostFiles, SharedConnection])
+def test_exploring_the_variants_finds_nothing(scenario: type[StatehouseScenario]) -> None:
+    assert search(scenario, seed=1, examples=10) is None

@@ -26,7 +26,8 @@ NO_EPOLL = "import select; del select.epoll"
 def test_a_command_that_cannot_run_says_why(tmp_path, module: str, arguments: list[str], removal: str, reason: str) -> None:
     code = f"import sys, trio; {removal}; from killpoint.model.{module} import main; sys.exit(main({arguments}))"
     environment = {**os.environ, "STATEHOUSE_LISTEN_ADDR": "127.0.0.1:0"}
-    done = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=30, check=False)
+    command = [sys.executable, "-c", code]
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=30, check=False)
     assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
     assert reason in done.stderr
 

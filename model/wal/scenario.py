@@ -1,0 +1,43 @@
+"""A fault for the scenarios of systems that are built on a log: a file disappears."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from random import Random
+from typing import ClassVar
+
+from ...sim.disk import DiskImage
+from ...sim.disk_faults import Scar
+from ...sim.fault import Fault
+from ...sim.mix import Cast, FaultMix, target_of
+
+__all__ = ["MissingFile", "missing_files"]
+
+
+class MissingFile(Scar, frozen=True):
+    """A file is deleted for good (a file system check, an incomplete copy, a clean-up script); `place` or `file` chooses which.
+
+    A program must notice if it needs the file.  `duration` means nothing.
+    """
+
+    for_real: ClassVar[bool] = False
+
+    def places(self, files: Mapping[str, int]) -> int:
+        """Return the number of files."""
+        return len(files)
+
+    def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+        """Delete the file."""
+        path = list(files)[self.place % len(files)]
+        disk.remove(path)
+        disk.fsync_directory(path.rpartition("/")[0])
+        return f"{path} was deleted"
+
+
+def missing_files() -> FaultMix:
+    """Return the mix in which single files disappear."""
+
+    def draw(random: Random, cast: Cast) -> Fault:
+        return MissingFile(target=target_of(random, cast), place=random.randrange(2**32))
+
+    return FaultMix([("missing-file", draw)])
