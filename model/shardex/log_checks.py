@@ -9,7 +9,7 @@ from ..wal.report import Damage, Report
 from .errors import DamageError
 from .manifest import Lost, Manifest
 
-__all__ = ["END_MARK", "LOG", "build_refusal", "find_damage", "find_losses", "open_mark"]
+__all__ = ["END_MARK", "LOG", "build_refusal", "describe_missing_mark", "find_damage", "find_losses", "open_mark"]
 
 LOG, END_MARK = "log", "log.end"
 
@@ -17,6 +17,11 @@ LOG, END_MARK = "log", "log.end"
 def open_mark(directory: Path) -> EndMark:
     """Return the end mark of the index's log."""
     return EndMark(directory / END_MARK, every_sync=True)
+
+
+def describe_missing_mark(directory: Path) -> str:
+    """Return a sentence about what cannot be checked without the end mark."""
+    return f"the loss of the newest segment, because {directory / END_MARK} was missing or damaged; opening for writing creates it"
 
 
 def find_damage(directory: Path, manifest: Manifest, report: Report) -> list[Damage]:

@@ -22,7 +22,7 @@ from ..wal.report import DamageError as LogDamageError
 from .errors import DamageError, DirectoryError, StorageError, UnknownOutcomeError
 from .index import Shardex, explained
 from .lock import Lock, left_behind
-from .log_checks import open_mark
+from .log_checks import describe_missing_mark, open_mark
 from .manifest import FILES, Lost, Manifest, read_manifest, write_manifest
 from .replay import LOG, SHARDS, Progress
 from .settings import Config
@@ -38,6 +38,7 @@ class RecoveryStatistics(msgspec.Struct):
     """What a recovery did.  `seconds` are per phase; `replayed` and `skipped` count transactions, the latter those that shards had already.
 
     `lost` is what this recovery gave up.  `torn` is a write that the crash interrupted: nobody was told that it succeeded.
+    `unchecked` says which losses this recovery could not have noticed.
     """
 
     seconds: dict[str, float] = msgspec.field(default_factory=dict)
@@ -48,6 +49,7 @@ class RecoveryStatistics(msgspec.Struct):
     torn: str = ""
     completed: bool = False
     consistent: bool = False
+    unchecked: tuple[str, ...] = ()
 
 
 class CrashRecovery:
@@ -135,6 +137,7 @@ class CrashRecovery:
         try:
             report = index.log_report
             done.segments, done.torn = report.segments, str(report.torn or "")
+            done.unchecked += () if report.marked else (describe_missing_mark(self.directory),)
             done.replayed, done.skipped, done.lost = index.replayed, index.skipped, index.given_up
             with self._timed("validate"):
                 wrong = self._inconsistencies(index, progress, again=False)
@@ -172,6 +175,7 @@ class CrashRecovery:
                     if self._only_log():
                         (self.directory / SHARDS).mkdir(exist_ok=True)
                         write_manifest(self.directory, Manifest(self.config))
+                        self.statistics.unchecked += ("the manifest was made anew, so transactions that were only in shards may be lost",)
                 finally:
                     lock.restore()
             except OSError as error:

@@ -15,7 +15,7 @@ from .changes import Changes
 from .errors import BusyError, DamageError, DirectoryError, ShardexError
 from .filters import may_hold
 from .index import explained
-from .log_checks import END_MARK, LOG, find_damage, open_mark
+from .log_checks import LOG, describe_missing_mark, find_damage, open_mark
 from .manifest import FILES, Lost, Manifest, check_manifests
 from .placement import centroid
 from .postings import Rows
@@ -27,6 +27,8 @@ __all__ = ["Verification", "Verifier", "check_shards"]
 
 ATTEMPTS = 5
 """How often an index is verified whose writer keeps replacing files."""
+
+_WITHOUT_MANIFEST = ("the log and the shards, because only a manifest says what they must hold",)
 
 
 class Verification(msgspec.Struct, frozen=True):
@@ -60,12 +62,12 @@ class Verifier:
             try:
                 manifest, damaged, _ = check_manifests(self.directory)
             except DamageError as error:
-                return Verification((str(error),))
+                return Verification((str(error),), _WITHOUT_MANIFEST)
             except DirectoryError:
                 remains = find_segments(self.directory / LOG) or any((self.directory / SHARDS).glob("*.shard"))
                 if not remains or any((self.directory / name).exists() for name in FILES):
                     raise
-                return Verification(tuple(f"{self.directory / name} is missing" for name in FILES))
+                return Verification(tuple(f"{self.directory / name} is missing" for name in FILES), _WITHOUT_MANIFEST)
             try:
                 found = self._verify(manifest, damaged, progress)
             except OSError as error:
@@ -80,8 +82,7 @@ class Verifier:
         """Return what is wrong with the log, what could not be checked, and its readable records."""
         report, records = read_log(self.directory / LOG, open_mark(self.directory))
         wrong = [str(damage) for damage in find_damage(self.directory, manifest, report)]
-        absent = f"{self.directory / END_MARK} is missing or damaged, so a lost newest segment would go unnoticed; a writer restores it"
-        return wrong, [] if report.marked else [absent], records
+        return wrong, [] if report.marked else [describe_missing_mark(self.directory)], records
 
     def _verify(self, manifest: Manifest, damaged: tuple[str, ...], progress: Progress | None) -> Verification:
         wrong, unchecked, records = self.check_log(manifest)

@@ -121,8 +121,10 @@ def test_an_index_of_which_only_the_log_is_left_is_replayed_from_its_beginning(t
     assert "has a log, but no manifest" in CrashRecovery(tmp_path / "index").detect_crash()[0]
     with pytest.raises(DirectoryError, match="say with which settings"):
         CrashRecovery(tmp_path / "index").recover()
-    with CrashRecovery(tmp_path / "index", LARGE).recover() as index:
+    recovery = CrashRecovery(tmp_path / "index", LARGE)
+    with recovery.recover() as index:
         assert sorted(documents_in(index)) == [*range(30)]
+    assert "only in shards may be lost" in recovery.statistics.unchecked[0]
 
 
 def complaint_of(directory, everything):

@@ -136,6 +136,7 @@ def _recover(options: Namespace) -> int:
     done = recovery.statistics
     lost = [str(one) for one in done.lost]
     lines = [*found, *([done.torn] if done.torn else []), *(f"LOST {one}" for one in lost), *(f"WRONG {one}" for one in wrong)]
+    lines += [f"not checked: {one}" for one in done.unchecked]
     lines.append(f"replayed {done.replayed} transactions from {done.segments} segments, {done.skipped} were in shards already")
     times = ", ".join(f"{name} {took:.2f} s" for name, took in done.seconds.items())
     lines.append(f"{postings} postings after {transactions} transactions; {times}")
