@@ -401,6 +401,7 @@ class Shardex:
         The manifest says from which record of the log on to go on, so the log must not end before that one after a power loss.
         """
         self.sync()
+        self._writer().sync_mark()  # cheap beside a flush, and it bounds how far a power loss can set the mark back
         self._generation += 1
         flush = self.flush_type(self.directory, self.config, self._generation, self._progress)
         flush.extra += extra

@@ -59,6 +59,7 @@ class EndMark:
         self._every_sync = every_sync
         self._descriptor = -1
         self._exists = False
+        self._updated = False
 
     def read(self) -> End | None:
         """Return the recorded end, or None if the file is missing or cannot be decoded.
@@ -98,7 +99,7 @@ class EndMark:
         except OSError:
             self.close()
             raise
-        self._exists = True
+        self._exists, self._updated = True, False
 
     def save_if_room(self, end: End) -> None:
         """Save the end, unless there is no mark yet and the disk is full.  A log from before marks must still open on a full disk."""
@@ -111,8 +112,16 @@ class EndMark:
     def update(self, end: End) -> None:
         """Record the end without syncing, if `every_sync` was set.  An error leaves an earlier end, which is still true."""
         if self._every_sync and self._descriptor >= 0:
+            self._updated = True
             with suppress(OSError):
                 write_at(self._descriptor, end.encode(), 0)
+
+    def sync(self) -> None:
+        """Make the last update durable, as far as the disk allows."""
+        if self._updated and self._descriptor >= 0:
+            self._updated = False
+            with suppress(OSError):
+                sync_data(self._descriptor)
 
     def close(self) -> None:
         """Close the file."""

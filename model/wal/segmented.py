@@ -242,6 +242,11 @@ class SegmentedLog:
         if self._mark is not None:
             self._mark.update(End(self._segments[-1].epoch, self._segments[-1].first, self._durable))
 
+    def sync_mark(self) -> None:
+        """Make the mark's latest update durable.  An error is ignored, because an earlier end is still true."""
+        if self._mark is not None:
+            self._mark.sync()
+
     def _save_mark(self, newest: Segment, durable: int) -> None:
         """Record the newest segment, once its name is durable and before any record in it is acknowledged."""
         if self._mark is not None:
@@ -364,6 +369,7 @@ class SegmentedLog:
                 segment = self._segments[-1]
                 self._files.write(segment.path.name, closing_mark(self._next, self._end, segment.seed), self._end)
                 self._files.sync(segment.path.name)
+                self.sync_mark()
         finally:
             self._release_all()
 
