@@ -82,7 +82,7 @@ class Verifier:
         """Return what is wrong with the log, what could not be checked, and its readable records."""
         report, records = read_log(self.directory / LOG, open_mark(self.directory))
         wrong = [str(damage) for damage in find_damage(self.directory, manifest, report)]
-        return wrong, [] if report.marked else [describe_missing_mark(self.directory)], records
+        return wrong, [] if report.marked else [describe_missing_mark(self.directory)], list(records)
 
     def _verify(self, manifest: Manifest, damaged: tuple[str, ...], progress: Progress | None) -> Verification:
         wrong, unchecked, records = self.check_log(manifest)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -85,7 +85,7 @@ def _describe_reach(first_lost: int, durable: int) -> str:
     return f", and the log had reached record {durable - 1}" if durable > first_lost else ""
 
 
-def read_log(directory: Path, mark: EndMark, first: int = 0) -> tuple[Report, list[tuple[int, bytes]]]:
+def read_log(directory: Path, mark: EndMark, first: int = 0) -> tuple[Report, Iterator[tuple[int, bytes]]]:
     """Return the report on a log and its readable records from number `first` on.  Segments with only earlier records are skipped.
 
     Another process may be writing.  A segment that is read during a write can look damaged, so damage counts only if it is found twice.
@@ -108,9 +108,9 @@ def read_log(directory: Path, mark: EndMark, first: int = 0) -> tuple[Report, li
     return report, records
 
 
-def _read_once(directory: Path, mark: EndMark, first: int) -> tuple[Report, list[tuple[int, bytes]]]:
+def _read_once(directory: Path, mark: EndMark, first: int) -> tuple[Report, Iterator[tuple[int, bytes]]]:
     end = mark.read()  # before the segments, so that they are at least as new
     segments = [segment for segment in find_segments(directory) if segment.until is None or segment.until > first]
     contents = {segment.path: read_file(segment.path) for segment in segments}
     report = examine(directory, segments, end, lambda segment: contents[segment.path]).report
-    return report, [record for segment in segments for record in segment.records(contents.pop(segment.path), first)]
+    return report, (record for segment in segments for record in segment.records(contents.pop(segment.path), first))
