@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -161,3 +162,21 @@ def test_killed_and_begun_again_it_has_what_was_committed_and_the_client_reconne
         assert client.get_state(agent_id="a", key="k").value == {"n": 1}
         with pytest.raises(TransactionError, match="the daemon was restarted"):
             client._commit(open_one._txn_id)
+
+
+def test_the_manual_s_commit_once_finds_out_whether_a_commit_was_applied(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[2] / "docs" / "statehouse.md").read_text(encoding="utf-8")
+    (code,) = (block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "def commit_once" in block)
+    names: dict[str, Any] = {}
+    exec(code, names)
+    with daemon(tmp_path) as first, Statehouse(url=first.address()) as client:
+        applied, lost = client.begin_transaction(), client.begin_transaction()
+        applied.write(agent_id="a", key="k", value={})
+        client._commit(applied._txn_id)  # as if the response had been lost
+        first.end(9)
+        with pytest.raises(TransactionError, match=r"StatusCode\.UNAVAILABLE"):
+            applied.commit()
+        with daemon(tmp_path, STATEHOUSE_LISTEN_ADDR=first.address()):
+            assert names["commit_once"](applied) == 1
+            with pytest.raises(TransactionError, match="not known"):
+                names["commit_once"](lost)
