@@ -18,7 +18,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .alarm import ticking
 from .campaign import search
-from .catalog import find_scenario, with_faults
+from .catalog import find_scenario, with_faults, with_persistence
 from .finding import encode_run, expected
 from .patience import LONGEST, Patience, listening, longest
 from .sampling import Sampler
@@ -37,6 +37,7 @@ class Campaign(NamedTuple):
     faults: str | None = None
     judging: float = LONGEST
     nemesis: str | None = None
+    persistence: str | None = None
 
 
 class Failed(msgspec.Struct, frozen=True):
@@ -74,7 +75,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         UnknownScenarioError: this process cannot load the scenario.
         AuthorError: a property or a fault failed to do its work.
     """
-    scenario = _scenario(campaign.scenario, campaign.faults)
+    scenario = _scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
 
     def count(number: int, record: Record) -> None:
@@ -127,8 +128,8 @@ def _failed(scenario: type[Scenario], number: int, record: Record) -> Failed:
 
 
 @cache
-def _scenario(reference: str, faults: str | None) -> type[Scenario]:
-    return with_faults(find_scenario(reference), faults)
+def _scenario(reference: str, faults: str | None, persistence: str | None = None) -> type[Scenario]:
+    return with_persistence(with_faults(find_scenario(reference), faults), persistence)
 
 
 @cache

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
 __all__ = ["UnknownScenarioError", "find_scenario", "find_space", "module_of", "reference_to", "refers_to", "scenario_names", "with_faults"]
+__all__ += ["with_persistence"]
 
 SCENARIOS, SPACES = "killpoint.scenarios", "killpoint.spaces"
 """Groups of entry points."""
@@ -105,13 +106,19 @@ def with_faults(scenario: type[Scenario], names: str | None) -> type[Scenario]:
     Raises:
         FaultError: there is no such kind.
     """
-    if names is None:
-        return scenario
+    return scenario if names is None else _variant(scenario, {"faults": chosen(names, scenario.cast()), "chosen_faults": True})
 
+
+def with_persistence(scenario: type[Scenario], persistence: str | None) -> type[Scenario]:
+    """Return the scenario with another persistence model, or as it is for None."""
+    return scenario if persistence in (None, scenario.persistence) else _variant(scenario, {"persistence": persistence})
+
+
+def _variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scenario]:
     def mutant(kind: type[Scenario], name: str | None) -> type[Scenario]:
         return kind if name is None else scenario.mutant(name)
 
-    members = {"faults": chosen(names, scenario.cast()), "chosen_faults": True, "mutant": classmethod(mutant), "__doc__": scenario.__doc__}
+    members = {**changed, "mutant": classmethod(mutant), "__doc__": scenario.__doc__}
     members |= {"__module__": scenario.__module__, "__qualname__": scenario.__qualname__}
     return type(scenario.__name__, (scenario,), members)
 

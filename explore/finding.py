@@ -33,6 +33,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .conditions import declared_conditions
 from .confirm import Confirmation, confirm
+from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
 from .nemeses.selection import requested
@@ -41,13 +42,17 @@ from .retold import retold
 from .shrink import Shrinker, Shrunk
 from .stale import strike_notes
 
-__all__ = ["UNSHRUNK", "Finding", "being_shrunk", "encode_run", "expected", "file_name", "found", "limit", "next_step", "save"]
+__all__ = ["UNSHRUNK", "Finding", "being_shrunk", "compare_with_ext4", "encode_run", "expected", "file_name", "found", "limit"]
+__all__ += ["next_step", "save"]
 
 UNSHRUNK = ".unshrunk.json"
 """How the name of a file ends whose schedule is still being shrunk, or was when its process ended."""
 
 LIMIT = 60.0
 """Seconds of real time that shrinking one failure may take, unless the environment says otherwise."""
+
+EXT4_LIMIT = 30.0
+"""Seconds of real time that checking one failure under ext4 may take."""
 
 STEP = "next step of shrinking"
 """The note in a file that says with which step its shrinking goes on."""
@@ -64,6 +69,7 @@ class Finding(msgspec.Struct, frozen=True):
     seconds: float
     confirmation: Confirmation
     graph_check: GraphCheck | None = None
+    ext4: Ext4Check | None = None
 
     @property
     def record(self) -> Record:
@@ -92,7 +98,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indented(["(no action is needed)"])
-        lines += graph_lines(self.graph_check)
+        lines += graph_lines(self.graph_check) + ext4_lines(self.ext4)
         return lines
 
 
@@ -184,6 +190,12 @@ def limit() -> float:
     return seconds_in("KILLPOINT_SHRINKING", LIMIT, "shrinking may take")
 
 
+def compare_with_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> Ext4Check | None:
+    """Return `check_on_ext4` of a failing run, which gives up after `EXT4_LIMIT` seconds."""
+    due = time.monotonic() + EXT4_LIMIT
+    return check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due)
+
+
 def being_shrunk(path: Path) -> str:
     """What to say once a failure is in a file."""
     return f"A failure was found and is saved in {path} while it is being shrunk."
@@ -211,4 +223,5 @@ def found(
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
     draft.path.unlink(missing_ok=True)
     shrunk = msgspec.structs.replace(shrunk, record=retold(shrunk.record, scenario))
-    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario))
+    ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
+    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4)

@@ -64,8 +64,10 @@ class Results:
         try:
             self._check()
             row = self._base.execute("SELECT scenario, mutant, budget, faults, code FROM campaign").fetchone()
-            chosen = self._base.execute("SELECT 1 FROM sqlite_master WHERE name = 'nemesis'").fetchone()
-            self.nemesis: str | None = self._base.execute("SELECT names FROM nemesis").fetchone()[0] if chosen else None
+            tables = [name for (name,) in self._base.execute("SELECT name FROM sqlite_master")]
+            self.nemesis: str | None = self._base.execute("SELECT names FROM nemesis").fetchone()[0] if "nemesis" in tables else None
+            model = self._base.execute("SELECT model FROM persistence").fetchone()[0] if "persistence" in tables else None
+            self.persistence: str | None = model
         except sqlite3.Error as error:
             self._base.close()
             raise ResultsError(f"{path} cannot be read as results of a campaign: {error}") from None
@@ -92,7 +94,7 @@ class Results:
         if not path.exists():
             _make(path, campaign, code)
         results = cls(path)
-        for what in ("scenario", "mutant", "budget", "faults", "nemesis"):
+        for what in ("scenario", "mutant", "budget", "faults", "nemesis", "persistence"):
             found, wanted = getattr(results, what), getattr(campaign, what)
             if found != wanted:
                 results.close()
@@ -224,6 +226,8 @@ def _make(path: Path, campaign: Campaign, code: str) -> None:
             base.execute("INSERT INTO campaign VALUES (?, ?, ?, ?, ?)", row)
             if campaign.nemesis is not None:
                 base.execute("CREATE TABLE nemesis AS SELECT ? AS names", (campaign.nemesis,))
+            if campaign.persistence is not None:
+                base.execute("CREATE TABLE persistence AS SELECT ? AS model", (campaign.persistence,))
         base.close()
         draft.replace(path)
     except (OSError, sqlite3.Error) as error:

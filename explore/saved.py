@@ -14,16 +14,18 @@ import msgspec
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.wording import counted
 from ..sim import codec
+from ..sim.fs.models import EXT4
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.schedule import Inject
+from ..sim.schedule import Inject, Schedule
 from ..sim.session import run
 from .catalog import refers_to
-from .finding import UNSHRUNK
+from .ext4_check import Ext4Check, ext4_lines
+from .finding import UNSHRUNK, compare_with_ext4
 from .retold import retold
 from .stale import stale_warning
 
-__all__ = ["Saved", "saved_failures"]
+__all__ = ["Saved", "applies_under", "saved_failures"]
 
 
 class Saved(msgspec.Struct, frozen=True):
@@ -32,6 +34,7 @@ class Saved(msgspec.Struct, frozen=True):
     path: Path
     record: Record
     stale: str | None = None
+    ext4: Ext4Check | None = None
 
     @property
     def shrunk(self) -> bool:
@@ -46,9 +49,15 @@ class Saved(msgspec.Struct, frozen=True):
             *failing_lines(self.record),
             f"Has failed before, and does so still: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
+            *ext4_lines(self.ext4),
             f"Replay:   killpoint replay {self.path}",
             f"Look:     killpoint replay {self.path} --html run.html",
         ]
+
+
+def applies_under(schedule: Schedule, scenario: type[Scenario]) -> bool:
+    """Return False for a saved schedule whose disks may lose more than the scenario's persistence model allows."""
+    return scenario.persistence != EXT4 or schedule.persistence == EXT4
 
 
 def saved_failures(
@@ -70,6 +79,8 @@ def saved_failures(
             header = codec.header(path)
             if header.mutant != mutant or budget not in (None, header.budget) or not refers_to(header.scenario, scenario, path):
                 continue
+            if not applies_under(header, scenario):
+                continue
             filed = codec.read(path, scenario)
             schedule = filed.schedule
             faults = {action.fault.kind() for action in schedule.actions if isinstance(action, Inject)}
@@ -78,4 +89,5 @@ def saved_failures(
             if stop():
                 return
             record = run(schedule, scenario)
-            yield Saved(path, record if record.failure is None else retold(record, scenario), stale_warning(filed, record, scenario))
+            stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
+            yield Saved(path, record if record.failure is None else retold(record, scenario), stale, ext4)

@@ -174,6 +174,7 @@ class Shrinker(Trials):
         first: int = 0,
     ) -> None:
         super().__init__(scenario, record, budget=BUDGET if budget is None else budget, each=each, stop=lambda: stop() or self.late())
+        self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
         self._traced: tuple[Schedule, list[tuple[TraceEvent, Crossing]]] | None = None
         self._before = record.schedule

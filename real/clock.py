@@ -41,7 +41,11 @@ class WallClock:
         """Seconds since 1970."""
         return float(self._true()) + self.offset
 
-    def other(self, real: Callable[[int], Any], clock: int, _units: int = 1) -> Any:
+    def nanoseconds(self, _clock: str, seconds: float) -> int:
+        """Convert a reading of a clock."""
+        return round(seconds * 1_000_000_000)
+
+    def other(self, real: Callable[[int], Any], clock: int, _units: int = 1, *, processor: bool = False) -> Any:  # noqa: ARG002
         """What any other clock of the operating system says."""
         return real(clock)
 

@@ -13,6 +13,7 @@ from ..properties.history import History, Value
 from ..properties.verdict import Status
 from ..sim.fault import Fault
 from ..sim.faults import Partition, PowerLoss
+from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from ..sim.trace import TraceEvent
@@ -84,7 +85,8 @@ def conditions_text(record: Record, *, seed: bool = True) -> str:
 
     Reports of a search leave out the schedule's `seed`, which readers would mistake for the seed of the search.
     """
-    return f"{settings_text(record)}{noise_text(record.schedule.noise)}{f'; seed {record.schedule.seed}' if seed else ''}"
+    model = "persistence ext4; " if record.schedule.persistence == EXT4 else ""
+    return f"{model}{settings_text(record)}{noise_text(record.schedule.noise)}{f'; seed {record.schedule.seed}' if seed else ''}"
 
 
 def settings_text(record: Record) -> str:

@@ -109,7 +109,7 @@ class Aim(Generic[_Machine]):
     def cross(self, machine: _Machine, *events: str) -> None:
         """A host with armed actions crosses a boundary."""
         ready: Armed | None = None
-        if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and _unsynced(machine):
+        if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
             events = (*events, UNSYNCED)
         for event in events:
             for armed in machine.armed.get(event, ()):
@@ -129,10 +129,9 @@ class Aim(Generic[_Machine]):
             finally:
                 self.crossing = outer
 
-
-def _unsynced(machine: Target) -> bool:
-    """Whether a power loss would take something.  Of the disk of a real process nobody knows.  Cost: a look at all that is pending."""
-    return bool(getattr(machine.disk, "pending", False))
+    def has_unsynced(self, machine: _Machine) -> bool:
+        """Return True if a power loss could lose something.  It is False for real processes.  Cost: a look at all that is pending."""
+        return bool(getattr(machine.disk, "pending", False))
 
 
 def _term(machine: Target) -> int:

@@ -43,7 +43,7 @@ class MachineClock:
     """
 
     __slots__ = (
-        *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_since", "_start", "_stray", "_switched_on", "_wrong"),
+        *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
         *("ahead", "blocked", "drifts", "offset", "rate", "true"),
     )
 
@@ -58,6 +58,7 @@ class MachineClock:
         self._switched_on = 0.0
         self._monotonic = 0.0
         self._start = 0.0
+        self._readings: dict[str, tuple[int, int]] = {}
         self.ahead = 0.0
         self.blocked = 0.0
         self.drifts = False
@@ -101,9 +102,24 @@ class MachineClock:
         """Seconds since 1970, UTC, as this machine has it."""
         return EPOCH + (self._right() if self._frozen is None else self._frozen) + self.offset
 
-    def other(self, _real: object, _clock: int, units: int = 1) -> float:
-        """What any other clock of the operating system says, in so many units a second."""
-        return self.monotonic() if units == 1 else round(self.monotonic() * units)
+    def processor(self) -> float:
+        """Return the processor time of the program in seconds.  Computing takes no virtual time, so it is always 0."""
+        return self.monotonic() if self._machine.disk.legacy else 0.0
+
+    def other(self, _real: object, _clock: int, units: int = 1, *, processor: bool = False) -> float:
+        """Read any other clock of the operating system, in seconds or, if `units` is not 1, in nanoseconds."""
+        seconds = self.processor() if processor else self.monotonic()
+        return seconds if units == 1 else self.nanoseconds("processor" if processor else "monotonic", seconds)
+
+    def nanoseconds(self, clock: str, seconds: float) -> int:
+        """Convert a reading of a clock.  Readings at one instant are a nanosecond apart, because programs make unique names of them."""
+        now = round(seconds * 1_000_000_000)
+        if self._machine.disk.legacy or (clock == "wall" and self._frozen is not None):
+            return now
+        instant, last = self._readings.get(clock, (now, now - 1))
+        reading = last + 1 if instant <= now <= last else now
+        self._readings[clock] = now, reading
+        return reading
 
     # -- what faults do ---------------------------------------------------------------------------
 

@@ -4,7 +4,7 @@
 
     {"format": "killpoint.schedule/1",
      "scenario": "civictrust", "seed": 20261, "mutant": "ack-before-fsync", "budget": "quorum-safe",
-     "uptime": 32768,
+     "uptime": 32768, "persistence": "posix",
      "settings": {"batch": 1}, "noise": {}, "overrides": [],
      "actions": [
       {"at": 0.1, "client": "c1", "operation": "issue", "arguments": {"document": 3}},
@@ -33,6 +33,7 @@ import msgspec
 from ..properties.history import Value
 from ..properties.output import write_whole
 from .fault import Fault
+from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from .vocabulary import strangers
 
@@ -59,7 +60,8 @@ BEHAVIOUR = 2
 """The version of the simulator's behaviour.  Raise it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
-_FIELDS = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "overrides", "actions", *_NOTES)
+_FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
+_FIELDS += ("overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_DEPTH = 50
@@ -111,6 +113,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
+        **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
     }
     tail: dict[str, object] = {
         "failure": msgspec.to_builtins(failure),
@@ -268,7 +271,10 @@ class _Decoder:
             budget=self._field(document, "budget", str, "quorum-safe"),
             uptime=self._field(document, "uptime", int, 0),
             calm_at=self._field(document, "calm_at", float, 0.0),
+            persistence=self._field(document, "persistence", str, LEGACY),
         )
+        if schedule.persistence not in (*MODELS, LEGACY):
+            raise self.fail(f"persistence {schedule.persistence[:40]!r} is neither {' nor '.join(MODELS)}", "persistence")
         if schedule.budget not in ("quorum-safe", "unlimited"):
             raise self.fail(f"budget {schedule.budget!r} is neither quorum-safe nor unlimited", "budget")
         if not -(2**63) <= schedule.seed < 2**63:

@@ -6,21 +6,20 @@ A crash sweep asks at every boundary of a run, and at most of them the disk has 
 from __future__ import annotations
 
 from .disk import DiskImage
-from .disk_states import CrashStates, crash_states, digest_after, digest_files
+from .disk_states import CrashStates, crash_states, digest_after, digest_now
 
 __all__ = ["Contents"]
 
 
 class Contents:
-    """Digests of one disk's files, names and contents.  Faults of the disk itself, such as a flipped bit, go unnoticed.
+    """Digests of one disk's files, names and contents.
 
     Call `operated` before asking whenever a program may have used the disk since the last question.
     """
 
     def __init__(self, disk: DiskImage) -> None:
         self._disk = disk
-        self._changes = ""
-        self._unsynced: object = None
+        self._seen: object = None
         self._written: bytes | None = None
         self._after: dict[str, bytes] = {}
         self._states: dict[tuple[int, int], CrashStates] = {}
@@ -28,14 +27,10 @@ class Contents:
         """A number that grows whenever `operated` finds a change."""
 
     def operated(self) -> None:
-        """Drop the cached answers if the disk has changed.  Cost: linear in the number of files and of pending writes."""
-        disk = self._disk
-        changes = repr(disk._numbers)
-        unsynced = len(disk._changes), [list(inode.pending) for inode in disk._inodes()]  # syncing leaves no other trace
-        if changes != self._changes:
-            self._written = None
-        if changes != self._changes or unsynced != self._unsynced:
-            self._changes, self._unsynced = changes, unsynced
+        """Drop the cached answers if the disk has changed.  Cost: constant, plus a look at every shared memory map."""
+        seen = self._disk.version, self._disk.stores()
+        if seen != self._seen:
+            self._seen, self._written = seen, None
             self._after, self._states = {}, {}
             self.version += 1
 
@@ -48,7 +43,7 @@ class Contents:
     def written(self) -> bytes:
         """The digest of the files as programs read them, which is the state after a kill."""
         if self._written is None:
-            self._written = digest_files({path: self._disk.file(path).cached for path in self._disk.files()})
+            self._written = digest_now(self._disk)
         return self._written
 
     @property
@@ -57,7 +52,7 @@ class Contents:
         return self.after("none")
 
     def after(self, keep: str) -> bytes:
-        """Return the digest of the state after a power loss with `keep` (see `disk.py`)."""
+        """Return the digest of the state after a power loss with `keep` (see `fs/power_loss.py`)."""
         if keep not in self._after:
             self._after[keep] = digest_after(self._disk, keep)
         return self._after[keep]

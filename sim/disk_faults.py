@@ -112,6 +112,7 @@ class DiskFull(_Disk, frozen=True):
 
     What needs no space succeeds: writing where something is or was allocated, cutting, renaming and removing files, and making empty ones.
     Of a write that needs some for its end only the beginning is written, so `os.write` says how much, and `host.disk` raises ENOSPC.
+    The first `os.write` that needs space is the one that fills the disk: it is cut short at a place that the seed chooses.
     What was acknowledged before must stay, and nothing may be acknowledged that was not written.
     """
 
@@ -141,6 +142,7 @@ class FsyncError(_Disk, frozen=True):
 
     Programs still read what they wrote, and the next `fsync` succeeds without having anything to do.  So a program that only tries
     again believes to be durable what a power loss takes (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+    Every other descriptor that had the file open gets the error once, at its next `fsync`.
     """
 
     def trouble(self) -> DiskTrouble:

@@ -3,33 +3,40 @@
 A crash sweep knows the disk model only through `crash_states`.  Each state comes with the `keep` text that makes `DiskImage.power_loss`
 produce it, so a failure can be saved as a schedule.  The rules here must match that method; a test compares the two by brute force.
 
-- Pending directory operations survive as a prefix.
-- Files are independent of each other.  Of one file, a prefix of the truncations survives.  Of the writes before the first lost
-  truncation, a prefix survives in each sector.
-- In the `zeros` states, all names and lengths survive with a prefix of the data.
+A state is a tree of names, with the kind, mode and content of each node and the hard links between files.  Each possible set of surviving
+names is combined with each content of each file that is then visible (`fs/contents.py`).  In the `zeros` states, all names and lengths
+survive with a prefix of the data.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
-from itertools import chain, product
+from itertools import chain, islice, product
 from math import prod
 from random import Random
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-from .disk import SECTOR, DiskImage, Inode, _apply, _put, _sectors
+from .disk import DiskImage
+from .fs.contents import COUNTLESS, TooManyError, content_bound, ext4_contents, posix_contents
+from .fs.journal import Change
+from .fs.nodes import Directory, Inode, Node, Symlink, put, walk
+from .fs.power_loss import APPEND, DATA, LENGTH, NAME, Pending
 
-__all__ = ["COUNTLESS", "CrashStates", "crash_states", "digest_after", "digest_files"]
+__all__ = ["COUNTLESS", "CrashStates", "crash_states", "digest_after", "digest_now"]
 
-COUNTLESS = 10**15
-"""Counts of states stop growing here."""
-
-RECENT_FILES = 3
-"""How many of the most recently changed files are damaged one at a time in a sample."""
+RECENT = 3
+"""How many of the latest files, and of the latest changes of names, are damaged one at a time in a sample."""
 
 LONGEST_LIST = 1024
 """The most units that an optional sample may list in its `keep`.  Longer lists would fill the memory and the saved schedule."""
+
+REPEATS = 2000
+"""How many choices of names may lead only to known states before the enumeration gives up and takes a sample."""
+
+_SUMMED = 64
+"""Up to this many choices of names, the bound on the states is a sum over them, which is tighter than a product."""
 
 
 class CrashStates(NamedTuple):
@@ -51,74 +58,69 @@ def crash_states(disk: DiskImage, limit: int, samples: int = 0, seed: int = 0) -
     `samples` is not 0, it also has variations of those, and that many pseudo-random states, which `seed` chooses.
     Cost: linear in the pending units and the size of the disk, for each state that is returned.
     """
-    pending = _Pending(disk)
-    if not pending.units:
-        return CrashStates({pending.digest(disk._names, {}): "none"}, 1, complete=True)
-    keeps = _all_states(pending, limit)
-    if keeps is not None:
-        return CrashStates(keeps, len(keeps), complete=True)
-    keeps = {}
-    further = chain(_varied_keeps(pending), _random_keeps(pending, samples, Random(seed))) if samples else ()
-    for keep in dict.fromkeys(chain(_classic_keeps(pending), further)):
-        keeps.setdefault(digest_after(disk, keep), keep)
-    return CrashStates(keeps, _upper_bound(pending), complete=False)
-
-
-def digest_files(files: Mapping[str, bytes | bytearray]) -> bytes:
-    """Return the digest of a state, given the content of each file by name."""
-    return _combine({path: _hash(content) for path, content in files.items()})
+    states = _States(disk)
+    pending = states.pending
+    try:
+        keeps = _all_states(states, limit)
+    except TooManyError:
+        keeps = {}
+        further = chain(_varied_keeps(pending), _random_keeps(pending, samples, Random(seed))) if samples else ()
+        for keep in dict.fromkeys(chain(_classic_keeps(pending), further)):
+            keeps.setdefault(states.after(keep), keep)
+        return CrashStates(keeps, _upper_bound(pending), complete=False)
+    return CrashStates(keeps, len(keeps), complete=True)
 
 
 def digest_after(disk: DiskImage, keep: str) -> bytes:
-    """Return the digest of the state after a power loss with `keep`, without changing the disk.  Cost: a copy of the disk."""
-    copies: dict[Inode, Inode] = {}
-    for inode in disk._inodes():
-        copy = copies[inode] = Inode(inode.number)
-        copy.cached, copy.durable, copy.pending = inode.cached, bytearray(inode.durable), list(inode.pending)  # `cached` is only read
-    lost = DiskImage()
-    lost._durable_names = {path: copies[inode] for path, inode in disk._durable_names.items()}
-    lost._changes = [
-        (number, {path: inode and copies[inode] for path, inode in bindings.items()}, folders)
-        for number, bindings, folders in disk._changes
-    ]
-    lost.power_loss(keep)
-    return digest_files(lost.durable())
+    """Return the digest of the state after a power loss with `keep`, without changing the disk."""
+    return _States(disk).after(keep)
+
+
+def digest_now(disk: DiskImage) -> bytes:
+    """Return the digest of the state that programs see, which is the state after a kill."""
+    tree = list(walk((disk.copy() if disk.stores() else disk).root))
+    hashes = {node: _hash(node.cached) for _, node in tree if isinstance(node, Inode)}
+    return _combine(tree, {node: node.mode for _, node in tree}, hashes)
 
 
 def _hash(content: bytes | bytearray) -> bytes:
     return blake2b(content, digest_size=16).digest()
 
 
-def _combine(hashes: Mapping[str, bytes]) -> bytes:
-    return _hash(b"".join(f"{path!r}".encode() + hashes[path] for path in sorted(hashes)))
+def _combine(tree: Iterable[tuple[str, Node]], modes: Mapping[Node, int], hashes: Mapping[Inode, bytes]) -> bytes:
+    first: dict[Node, str] = {}
+    rows = []
+    for path, node in sorted(tree, key=lambda entry: entry[0]):
+        if not isinstance(node, Directory) or (node.explicit and not node.system):
+            content = hashes[node] if isinstance(node, Inode) else node.target if isinstance(node, Symlink) else None
+            rows.append((path, first.setdefault(node, path), modes.get(node, node.durable_mode), content))
+    return _hash(repr(rows).encode())
 
 
-class _Pending:
-    """The pending units of a disk.  A unit's *place* is its index in the order of issue, as `keep` counts."""
+class _States:
+    """Computes digests of states of one disk, and hashes each unchanged file only once."""
 
     def __init__(self, disk: DiskImage) -> None:
-        self.disk = disk
-        self.units = disk._units()
-        self.places = {(number, offset): place for place, (number, offset, _) in enumerate(self.units)}
-        self.files = [inode for inode in disk._inodes() if inode.pending]
+        self.pending = (disk.copy() if disk.stores() else disk).unsynced()
         self._durable: dict[Inode, bytes] = {}
 
-    def of_kind(self, *kinds: str) -> list[int]:
-        """Return the places of the units of these kinds: `name`, `length` or `data`."""
-        return [place for place, (_, _, kind) in enumerate(self.units) if kind in kinds]
-
-    def of_file(self, inode: Inode) -> Iterator[tuple[int, int, bytes | None]]:
-        """Yield the units of a file as (place, offset, data).  The data of a truncation is None."""
-        for number, offset, data in inode.pending:
-            for start, piece in _sectors(offset, data):
-                yield self.places[number, start], start, piece
-
-    def digest(self, names: Mapping[str, Inode], hashes: Mapping[Inode, bytes]) -> bytes:
+    def digest(self, tree: Sequence[tuple[str, Node]], modes: Mapping[Node, int], hashes: Mapping[Inode, bytes]) -> bytes:
         """Return the digest of a state.  Files that are not in `hashes` have their durable content."""
-        for inode in names.values():
-            if inode not in hashes and inode not in self._durable:
-                self._durable[inode] = _hash(inode.durable)
-        return _combine({path: hashes.get(inode) or self._durable[inode] for path, inode in names.items()})
+        for _, node in tree:
+            if isinstance(node, Inode) and node not in hashes and node not in self._durable:
+                self._durable[node] = _hash(node.durable)
+        return _combine(tree, modes, {**self._durable, **hashes})
+
+    def after(self, keep: str) -> bytes:
+        """Return the digest of the state after a power loss with `keep`."""
+        kept = self.pending.select(keep)
+        tree, modes = self.pending.tree(kept)
+        contents = {inode: self.pending.content(inode, kept, keep) for inode in _files(tree)}
+        return self.digest(tree, modes, {inode: _hash(content) for inode, content in contents.items() if content is not inode.durable})
+
+
+def _files(tree: Iterable[tuple[str, Node]]) -> list[Inode]:
+    return list(dict.fromkeys(node for _, node in tree if isinstance(node, Inode)))
 
 
 def _keep(places: Sequence[int]) -> str:
@@ -128,213 +130,216 @@ def _keep(places: Sequence[int]) -> str:
 # -- all states ---------------------------------------------------------------------------------------
 
 
-def _all_states(pending: _Pending, limit: int) -> dict[bytes, str] | None:
-    """Return the `keep` of each distinct state, or None if there are more than `limit`."""
-    contents: dict[Inode, dict[bytes, list[int]]] = {}
-    for inode in pending.files:
-        found = contents[inode] = {}
-        for stage in _stages(pending, inode):
-            if stage.count() > limit:
-                return None
-            for content, places in stage.contents():
-                found.setdefault(_hash(content), places)
-            if len(found) > limit:
-                return None
+def _all_states(states: _States, limit: int) -> dict[bytes, str]:
+    """Return the `keep` of each distinct state.
+
+    Raises:
+        TooManyError: there are more than `limit`.
+    """
+    pending = states.pending
+    if not pending.units:
+        return {states.after("none"): "none"}
     keeps: dict[bytes, str] = {}
-    for digest, keep in chain(_unit_states(pending, contents), _zero_states(pending)):
-        keeps.setdefault(digest, keep)
-        if len(keeps) > limit:
-            return None
-    if len(keeps) > 1 and keeps[everything := digest_after(pending.disk, "all")] != "none":
+
+    def add(found: Iterable[tuple[bytes, str]]) -> bool:
+        known = len(keeps)
+        for digest, keep in found:
+            keeps.setdefault(digest, keep)
+            if len(keeps) > limit:
+                raise TooManyError
+        return len(keeps) > known
+
+    contents, repeats = _Contents(pending, limit), 0
+    for names in _journal_choices(pending):
+        repeats += not add(_unit_states(states, names, contents))
+        if repeats > REPEATS:
+            raise TooManyError
+    if not pending.ext4:
+        add(_zero_states(states))
+    if len(keeps) > 1 and keeps[everything := states.after("all")] != "none":
         keeps[everything] = "all"
     return keeps
 
 
-def _unit_states(pending: _Pending, contents: Mapping[Inode, Mapping[bytes, list[int]]]) -> Iterator[tuple[bytes, str]]:
-    """Combine each prefix of the directory operations with each content of each file that has a name then."""
-    names, named = dict(pending.disk._durable_names), pending.of_kind("name")
-    for length in range(len(named) + 1):
-        if length:
-            _apply(names, pending.disk._changes[length - 1][1])
-        files = [inode for inode in dict.fromkeys(names.values()) if inode in contents]
-        for hashes in product(*(contents[inode] for inode in files)):
-            chosen = dict(zip(files, hashes, strict=True))
-            places = chain(named[:length], *(contents[inode][found] for inode, found in chosen.items()))
-            yield pending.digest(names, chosen), _keep(list(places))
+def _journal_choices(pending: Pending) -> Iterator[list[int]]:
+    """Yield the sets of journal units that can survive together, the empty set first.
+
+    Sets that differ only inside directories that no path can reach are yielded once.
+    """
+    journal, needs = pending.journal, pending.needs
+    if pending.ext4:
+        yield from (journal[:length] for length in range(len(journal) + 1))
+        return
+    changes = dict(zip(journal, pending.changes(journal), strict=True))
+    reachable = _reachable(pending, changes.values())
+    births = {change.node: place for place, change in changes.items() if change.operation == "mkdir"}
+    kept: set[int] = set()
+
+    def matters(place: int) -> bool:
+        change = changes[place]
+        existing = [slot for slot in change.slots if slot[0] in reachable and (slot[0] not in births or births[slot[0]] in kept)]
+        return any(not name or reachable[owner] or change.node.permanent for owner, name in existing)
+
+    start = 0
+    while True:  # count upwards; a change that does not matter is kept whenever it can be, because a later change may need it
+        for place in journal[start:]:
+            kept.discard(place)
+            if kept.issuperset(needs[place]) and not matters(place):
+                kept.add(place)
+        listed: set[int] = set()
+        for place in sorted(kept, reverse=True):
+            if place in listed or matters(place):
+                listed.update((place, *needs[place]))
+        yield sorted(listed)
+        free = (index for index in reversed(range(len(journal))) if journal[index] not in kept and kept.issuperset(needs[journal[index]]))
+        start = next(free, -1) + 1
+        if not start:
+            return
+        kept.add(journal[start - 1])
 
 
-def _zero_states(pending: _Pending) -> Iterator[tuple[bytes, str]]:
+def _reachable(pending: Pending, changes: Iterable[Change]) -> dict[Node, bool]:
+    """Map each node that some state has a path to, to whether its entries can survive the reboot there."""
+    added: dict[Directory, list[Node]] = {}
+    for change in changes:
+        for (directory, _), node in change.entries.items():
+            if node is not None:
+                added.setdefault(directory, []).append(node)
+    found: dict[Node, bool] = {}
+    stack: list[tuple[Node, bool]] = [(pending.root, True)]
+    while stack:
+        node, lasting = stack.pop()
+        if isinstance(node, Directory):
+            children = [*node.durable.values(), *added.get(node, ())]
+            lasting = lasting and not node.temporary
+            if node not in found or (lasting and not found[node]):
+                stack += [(child, lasting) for child in (*(each for each in children if lasting or each.permanent), *node.implied.values())]
+            lasting = lasting or any(child.permanent for child in children)
+        found[node] = lasting or found.get(node, False)
+    return found
+
+
+class _Contents:
+    """Caches the distinct contents of each file with pending units."""
+
+    def __init__(self, pending: Pending, limit: int) -> None:
+        self._pending = pending
+        self._limit = limit
+        self._known: dict[tuple[Inode, int, int], dict[bytes, list[int]]] = {}
+
+    def of(self, inode: Inode, names: Sequence[int]) -> dict[bytes, list[int]]:
+        """Map the hash of each content that the file can have together with these journal units to the places of its units."""
+        pending, committed, flushed = self._pending, 0, 0
+        if pending.ext4:
+            committed = pending.journal[len(names)] if len(names) < len(pending.journal) else len(pending.units)
+            sources = ((place, pending.units[place].source) for place in reversed(names))
+            flushed = next((place for place, each in sources if isinstance(each, Change) and each.flushes and each.node is inode), 0)
+        key = inode, bisect_left(pending.files[inode], committed), flushed
+        if key not in self._known:
+            limit = self._limit
+            found = self._known[key] = {}
+            contents = ext4_contents(pending, inode, committed, flushed, limit) if pending.ext4 else posix_contents(pending, inode, limit)
+            for content, places in contents:
+                found.setdefault(_hash(content), places)
+                if len(found) > limit:
+                    raise TooManyError
+        return self._known[key]
+
+
+def _unit_states(states: _States, names: Sequence[int], contents: _Contents) -> Iterator[tuple[bytes, str]]:
+    """Combine these journal units with each content of each file that has a name then."""
+    tree, modes = states.pending.tree(names)
+    options = {inode: contents.of(inode, names) for inode in _files(tree) if inode in states.pending.files}
+    for hashes in product(*options.values()):
+        chosen = dict(zip(options, hashes, strict=True))
+        places = chain(names, *(options[inode][found] for inode, found in chosen.items()))
+        yield states.digest(tree, modes, chosen), _keep(list(places))
+
+
+def _zero_states(states: _States) -> Iterator[tuple[bytes, str]]:
     """Yield the states in which every file has its final length, with more and more of the data."""
-    names, visible = pending.disk._names, set(pending.disk._names.values())
+    pending = states.pending
+    tree, modes = pending.tree(pending.journal)
     images: dict[Inode, bytearray] = {}
     writes: dict[int, tuple[Inode, int, bytes]] = {}
-    for inode in (inode for inode in pending.files if inode in visible):
+    for inode in (inode for inode in _files(tree) if inode in pending.files or len(inode.cached) != len(inode.durable)):
         end = len(inode.cached)  # a later truncation removes everything beyond it
-        for place, offset, data in reversed(list(pending.of_file(inode))):
-            if data is None:
-                end = min(end, offset)
-            elif offset < end:
-                writes[place] = inode, offset, data[: end - offset]
+        for place in reversed(pending.files.get(inode, ())):
+            unit = pending.units[place]
+            if unit.kind == LENGTH:
+                end = min(end, unit.offset)
+            elif unit.offset < end:
+                writes[place] = inode, unit.offset, unit.data[: end - unit.offset]
         images[inode] = inode.durable[:end].ljust(len(inode.cached), b"\0")
     hashes = {inode: _hash(image) for inode, image in images.items()}
-    yield pending.digest(names, hashes), "zeros"
-    for lost, place in reversed(list(enumerate(reversed(pending.of_kind("data"))))):
+    yield states.digest(tree, modes, hashes), "zeros"
+    for lost, place in reversed(list(enumerate(reversed(pending.of_kind(DATA))))):
         if place in writes:
             inode, offset, piece = writes[place]
             if images[inode][offset : offset + len(piece)] != piece:
-                _put(images[inode], offset, piece)
+                put(images[inode], offset, piece)
                 hashes[inode] = _hash(images[inode])
-                yield pending.digest(names, hashes), f"zeros:{lost}"
-
-
-_Version: TypeAlias = tuple[bytes, int]
-"""One sector after some writes: its bytes, padded with zeros, and the length to which they extend the file (0 if they do not)."""
-
-_UNWRITTEN = -1
-"""The place of a sector's version that keeps no write."""
-
-
-class _Stage:
-    """The contents that one file can have when a given prefix of its truncations survives.
-
-    `versions` maps each sector that was written to its distinct versions, and each version to the place of the last write that it keeps.
-    """
-
-    def __init__(self, durable: bytearray) -> None:
-        self.base = bytearray(durable)
-        self.truncations: list[int] = []
-        self.versions: dict[int, dict[_Version, int]] = {}
-        self._latest: dict[int, _Version] = {}
-
-    def write(self, place: int, offset: int, piece: bytes) -> None:
-        """Add the version that keeps this write to one sector, and the earlier writes to that sector."""
-        sector, start = divmod(offset, SECTOR)
-        if sector not in self.versions:
-            self._latest[sector] = bytes(self.base[sector * SECTOR : (sector + 1) * SECTOR]).ljust(SECTOR, b"\0"), 0
-            self.versions[sector] = {self._latest[sector]: _UNWRITTEN}
-        data, length = self._latest[sector]
-        end = offset + len(piece)
-        self._latest[sector] = data[:start] + piece + data[start + len(piece) :], max(length, end if end > len(self.base) else 0)
-        self.versions[sector].setdefault(self._latest[sector], place)
-
-    def truncate(self, place: int, length: int) -> None:
-        """Become the next stage, in which this truncation survives too."""
-        _put(self.base, length, None)
-        self.truncations.append(place)
-        earlier, self.versions = self.versions, {}
-        for sector, versions in earlier.items():
-            left = length - sector * SECTOR
-            if left > 0:
-                self._latest[sector] = self._latest[sector][0][:left].ljust(SECTOR, b"\0"), 0
-                self.versions[sector] = {}
-                for (data, _), last in versions.items():
-                    self.versions[sector].setdefault((data[:left].ljust(SECTOR, b"\0"), 0), last)
-
-    def count(self) -> int:
-        """Return the number of distinct contents, or `COUNTLESS`.  It follows `contents` without building them."""
-        unextended, extended, before = 1, 0, 1
-        for _, versions in sorted(self.versions.items()):
-            inside = sum(not length for _, length in versions)
-            unextended = min(unextended * inside, COUNTLESS)
-            extended += before * (len(versions) - inside)
-            before = min(before * len({data for data, _ in versions}), COUNTLESS)
-        return min(unextended + extended, COUNTLESS)
-
-    def contents(self) -> Iterator[tuple[bytearray, list[int]]]:
-        """Yield each distinct content once, with the places of the units to keep.
-
-        Contents are grouped by length.  The last sector that extends the file sets the length, so only the bytes of earlier sectors matter.
-        """
-        sectors = sorted(self.versions.items())
-        inside = [[(sector, data, last) for (data, length), last in versions.items() if not length] for sector, versions in sectors]
-        for choice in product(*inside):
-            yield self._build(choice, len(self.base))
-        before: list[list[tuple[int, bytes, int]]] = []
-        for sector, versions in sectors:
-            for (data, length), last in versions.items():
-                for choice in product(*before) if length else ():
-                    yield self._build((*choice, (sector, data, last)), length)
-            distinct = {data: last for (data, _), last in reversed(versions.items())}
-            before.append([(sector, data, last) for data, last in distinct.items()])
-
-    def _build(self, choice: Sequence[tuple[int, bytes, int]], length: int) -> tuple[bytearray, list[int]]:
-        content = bytearray(self.base)
-        for sector, data, _ in choice:
-            _put(content, sector * SECTOR, data)
-        _put(content, length, None)
-        return content, [*self.truncations, *(last for _, _, last in choice if last != _UNWRITTEN)]
-
-
-def _stages(pending: _Pending, inode: Inode) -> Iterator[_Stage]:
-    """Yield a file's stage before each truncation and at the end.  It is one object, which changes between the yields."""
-    stage = _Stage(inode.durable)
-    for place, offset, piece in pending.of_file(inode):
-        if piece is None:
-            yield stage
-            stage.truncate(place, offset)
-        else:
-            stage.write(place, offset, piece)
-    yield stage
+                yield states.digest(tree, modes, hashes), f"zeros:{lost}"
 
 
 # -- above the limit ----------------------------------------------------------------------------------
 
 
-def _upper_bound(pending: _Pending) -> int:
+def _upper_bound(pending: Pending) -> int:
     """Return a number that is at least that of the states, or `COUNTLESS`."""
-    counts = {inode: sum(stage.count() for stage in _stages(pending, inode)) for inode in pending.files}
-    names = dict(pending.disk._durable_names)
-    total = combinations = prod(counts.get(inode, 1) for inode in names.values())
-    for _, bindings, _ in pending.disk._changes:
-        combinations //= prod(counts.get(names[path], 1) for path in bindings if path in names)
-        combinations *= prod(counts.get(inode, 1) for inode in bindings.values() if inode is not None)
-        _apply(names, bindings)
-        total += combinations
-        if total >= COUNTLESS:
-            break
-    return min(total + len(pending.of_kind("data")), COUNTLESS)  # at most one `zeros` state for each unit of data
+    counts = {inode: content_bound(pending, inode) for inode in pending.files}
+    choices = list(islice(_journal_choices(pending), _SUMMED + 1))
+    if len(choices) <= _SUMMED:
+        total = sum(prod(counts.get(inode, 1) for inode in _files(pending.tree(names)[0])) for names in choices)
+    else:
+        chains: dict[int, int] = {}  # by the place of its last unit, the length of each chain, of which a prefix survives
+        for place in pending.journal:
+            chains[place] = 1 + next((chains.pop(need) for need in reversed(pending.needs[place]) if need in chains), 0)
+        total = prod(length + 1 for length in chains.values()) * prod(counts.values())
+    # The last `zeros` state is `all`, unless a write-back has failed.
+    zeros = 0 if pending.ext4 else len(pending.of_kind(DATA)) + any(node.errors for node in pending.nodes)
+    return min(total + zeros, COUNTLESS)
 
 
-def _classic_keeps(pending: _Pending) -> Iterator[str]:
+def _classic_keeps(pending: Pending) -> Iterator[str]:
     """Yield the states in which known crash bugs show."""
     yield from ("none", "all")
-    yield _keep(pending.of_kind("name"))  # rename before data
+    yield _keep(pending.journal)  # rename before data
     yield "zeros"  # length before data
-    if data := pending.of_kind("data"):
+    if data := pending.of_kind(DATA, APPEND):
         yield f"prefix:{data[-1]}"  # torn tail
 
 
-def _varied_keeps(pending: _Pending) -> Iterator[str]:
+def _varied_keeps(pending: Pending) -> Iterator[str]:
     """Yield variations of the classic states."""
-    count, metadata = len(pending.units), pending.of_kind("name", "length")
+    count, metadata = len(pending.units), pending.of_kind(NAME, LENGTH)
     yield "zeros:1"  # the tail is zeros
-    optional = [metadata, pending.of_kind("length", "data")]  # truncation before data, data before names
+    optional = [metadata, pending.of_kind(LENGTH, DATA, APPEND)]  # truncation before data, data before names
+    losses = [{place} for place in pending.of_kind(NAME)[-RECENT - 1 :]]  # only this change of names is lost
     for inode in _recent_files(pending):
-        own = [place for place, _, piece in pending.of_file(inode) if piece is not None]
+        own = [place for place in pending.files[inode] if pending.units[place].data]
         optional.append([*metadata, *own])  # only this file has its data
-        losses = set(own), set(own[-1:]), set(own[:1])  # only this file is without data, is torn, or has a hole
-        optional += [[place for place in range(count) if place not in lost] for lost in losses]
+        losses += [set(own), set(own[-1:]), set(own[:1])]  # only this file is without data, is torn, or has a hole
+    optional += [[place for place in range(count) if place not in lost] for lost in losses]
     yield from (_keep(places) for places in optional if len(places) <= LONGEST_LIST)
 
 
-def _recent_files(pending: _Pending) -> list[Inode]:
+def _recent_files(pending: Pending) -> list[Inode]:
     """Return the files with pending data that were last written or renamed."""
-    changed = {inode: inode.pending[-1][0] for inode in pending.files}
-    for number, bindings, _ in pending.disk._changes:
-        for inode in bindings.values():
-            if inode is not None and inode in changed:
-                changed[inode] = max(changed[inode], number)
-    return sorted(changed, key=changed.__getitem__, reverse=True)[:RECENT_FILES]
+    latest = dict.fromkeys(unit.node for unit in reversed(pending.units))
+    return [node for node in latest if isinstance(node, Inode) and node in pending.files][:RECENT]
 
 
-def _random_keeps(pending: _Pending, samples: int, random: Random) -> Iterator[str]:
+def _random_keeps(pending: Pending, samples: int, random: Random) -> Iterator[str]:
     """Yield a random subset of the units and a random prefix in turn."""
-    names, others = pending.of_kind("name"), pending.of_kind("length", "data")
+    journal = set(pending.journal)
     for sample in range(samples):
         if sample % 2:
             yield f"prefix:{random.randrange(len(pending.units))}"
         elif len(pending.units) > LONGEST_LIST:
             yield f"subset:{random.randrange(2**32)}"
-        else:  # `subset` would lose nearly all directory operations, since the first lost one takes the later ones with it
+        else:  # `subset` would lose nearly all ordered changes of names, since the first lost one takes the later ones with it
             share = random.random()
-            yield _keep([*names[: random.randint(0, len(names))], *(place for place in others if random.random() < share)])
+            names = pending.journal[: random.randint(0, len(journal))]
+            names = [place for place in names if pending.ext4 or pending.changes([place])[0].ordered or random.random() < (1 + share) / 2]
+            yield _keep([*names, *(place for place in range(len(pending.units)) if place not in journal and random.random() < share)])

@@ -34,13 +34,15 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 class DiskTroubles:
     """All the trouble of one machine's disk; `there` is false while there is none."""
 
-    __slots__ = ("_fails", "_troubles", "astray", "full", "lies", "slow", "there")
+    __slots__ = ("_fails", "_troubles", "astray", "full", "lies", "refused", "slow", "there")
 
     def __init__(self) -> None:
         self._troubles: list[DiskTrouble] = []
         self._fails: set[str] = set()
         self.there = self.full = self.lies = False
         self.slow, self.astray = 0.0, 0
+        self.refused: set[int] = set()
+        """The numbers of the files that have run out of space since the disk became full."""
 
     def add(self, trouble: DiskTrouble) -> None:
         """One more."""
@@ -64,5 +66,7 @@ class DiskTroubles:
         self.slow = fsum(trouble.slow for trouble in self._troubles)
         self._fails = {trouble.fails for trouble in self._troubles}
         self.full = "full" in self._fails
+        if not self.full:
+            self.refused.clear()
         self.astray = max((trouble.astray for trouble in self._troubles), default=0)
         self.lies = any(trouble.lies for trouble in self._troubles)

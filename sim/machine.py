@@ -28,18 +28,19 @@ from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, c
 
 from ..properties.history import Value
 from .clock import MachineClock
-from .disk import DiskImage, Inode
+from .disk import BLOCK, DiskImage, Inode
 from .disk_trouble import DiskTroubles
 from .entropy import Entropy
 from .kernel.stack import Stack
 from .memory import MemoryLimits
+from .noise import keyed_integer
 from .trio_driver import Engine, HostClock
 from .trio_parts import ENDLESS, Awaited, Given, Parking
 from .trio_sockets import hooks
 
 if TYPE_CHECKING:
     from .aim import Armed
-    from .interpose.files import HostFiles
+    from .fs.process import HostFiles
     from .interpose.host_signals import Signals
     from .interpose.logs import Loggers
     from .world import World
@@ -73,7 +74,7 @@ class Machine:
         self.version = ""
         self.began = 0.0  # when its present program did, by its own wall clock
         self.handle_type: type[SimHost] = SimHost
-        self.disk = DiskImage()
+        self.disk: DiskImage = DiskImage(world.persistence)
         self.disk_troubles = DiskTroubles()
         self.spoiled = False  # whether a fault has taken from the disk what was, or seemed, durable
         self.slow = 0.0  # seconds that it stands still after each slice
@@ -226,7 +227,7 @@ class SimHost:
         self.name = machine.name
         self.incarnation = machine.incarnation
         self.peers = tuple(name for name in machine.world.members if name != machine.name)
-        self.disk = SimDisk(self, machine)
+        self.disk: SimDisk = SimDisk(self, machine)
         self._inbox: deque[Delivery] = deque()
         self._first = Parking()  # of the task that has waited longest; `_waiting` are the others, in order
         self._waiting: deque[Task] = deque()
@@ -413,6 +414,8 @@ class SimDisk:
     def _boundary(self, operation: str) -> None:
         machine = self._machine
         if machine.handle is self._host:
+            if self._image.mappings:
+                self._image.absorb_stores()
             machine.disk_operations += 1
             event = f"disk:{operation}"
             crossings = machine.crossings
@@ -420,32 +423,49 @@ class SimDisk:
             if machine.armed:
                 machine.world.cross(machine, "disk", event)
 
-    def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None) -> int:
-        """The operation takes effect now, unless the disk fails.  Returns how many bytes of `data` have room."""
+    def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
+        """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""
         machine, image, troubles = self._machine, self._image, self._machine.disk_troubles
+        image.now, image.boundary = machine.clock.wall(), machine.disk_operations
         wanted = fits = len(data)
         failed, name = troubles.error(operation) if troubles.there else None, ""
         if failed is None and operation in GROWING and (troubles.full or not image.has_room(max(wanted, offset))):
-            if file is None and image.exists(path):
-                file = image.file(path)
-            size = 0 if file is None else len(file.cached)
+            inode = image.file(path) if file is None and image.exists(path) else file
+            size = 0 if inode is None else len(inode.cached)
             if operation != "truncate":
-                fits = image.fits(file, size if operation == "append" else offset, fits, full=troubles.full)
+                fits = image.fits(inode, size if operation == "append" else offset, fits, full=troubles.full)
+                if fits < wanted and troubles.full and file is not None and not image.legacy:
+                    fits += self._last_free_bytes(file, wanted - fits)
             elif not image.has_room(max(offset - size, 0)):
                 failed = ENOSPC
-        if failed is not None or fits != wanted:
-            name = errorcode[failed or ENOSPC]
+        if failed is not None or fits != wanted or reports is not None:
+            name = errorcode[failed or reports or ENOSPC]
         machine.world.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)
         if failed is not None:
-            if operation == "fsync" and self._image.exists(path):
-                self._image.forget(path)
+            if operation == "fsync" and file is not None:
+                image.fail_write_back(file)
+            if operation == "fsync" and (file is None or image.legacy) and image.exists(path):
+                image.forget(path)
             raise OSError(failed, os.strerror(failed), path)
         return fits
 
-    def at_once(self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None) -> int:
-        """An operation of a program that does not await it: it takes no time here, and what a dead program does fails.
+    def _last_free_bytes(self, file: Inode, needed: int) -> int:
+        """Return how many of the `needed` bytes a system call still gets on a disk that a fault has filled.  It is never all of them.
 
-        Returns how many bytes of `data` are to be written, which is less if the disk is full soon.  `file` is which one, whatever its name.
+        The disk fills during the first such write.  Each other file can use the rest of its last block, once.
+        """
+        machine, refused = self._machine, self._machine.disk_troubles.refused
+        most = 0 if file.number in refused else min(needed - 1, -len(file.cached) % BLOCK if refused else needed)
+        refused.add(file.number)
+        return 1 + keyed_integer(machine.world.seed, "disk-full", machine.name) % most if most else 0
+
+    def at_once(
+        self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None, reports: int | None = None
+    ) -> int:
+        """Cross the boundary of an operation that the program does not await.  It takes no time.
+
+        Return how many bytes of `data` are to be written, which is fewer if the disk fills.  `file` is the file, whatever its name is now.
+        `reports` is an error that the caller is going to raise, for the trace.
 
         Raises:
             OSError: the disk fails, or the program is dead.
@@ -453,7 +473,7 @@ class SimDisk:
         self._boundary(operation)
         if self._machine.handle is not self._host:
             raise OSError(EIO, "the program that does this is dead")
-        fits = self._attempt(operation, path, data, offset, file)
+        fits = self._attempt(operation, path, data, offset, file, reports)
         if data and not fits:
             raise OSError(ENOSPC, os.strerror(ENOSPC), path)
         return fits

@@ -57,7 +57,7 @@ class DiskLoss(_Replaced, frozen=True):
 
     def disk(self, world: World, machine: Machine) -> DiskImage:  # noqa: ARG002  # the interface of these kinds
         """An empty one."""
-        return DiskImage()
+        return DiskImage(world.persistence)
 
 
 class DiskSwap(_Replaced, frozen=True):
@@ -74,12 +74,7 @@ class DiskSwap(_Replaced, frozen=True):
         other = world.machines.get(self.other)
         if other is None or other is machine:
             return None
-        copy = DiskImage()
-        for path, content in other.disk.durable().items():
-            copy.write(path, 0, content)
-            copy.fsync(path)
-            copy.fsync_directory(path.rpartition("/")[0])
-        return copy
+        return other.disk.durable_copy()
 
 
 class SlowCpu(Fault, frozen=True):

@@ -39,6 +39,7 @@ from ..properties.history import Value
 from ..properties.verdict import Property
 from .authors import at
 from .frames import defined_at
+from .fs.models import POSIX
 from .machine import SimHost
 from .mix import Cast, FaultMix
 from .noise import keyed_integer
@@ -175,6 +176,7 @@ class Scenario:
     the faults and the final operations.  `mutants`: planted bugs by name, each a subclass, as `module:ClassName` (see `planted`).
     `drills`: planned failures (`killpoint.Drill`), besides those that every scenario with roles has; or `module:NAME` of such a list.
     `nemesis`: what draws the schedules, if not the default mix; see `killpoint.nemeses`.
+    `persistence`: what a power loss can do to a disk, `"posix"` (the default) or `"ext4"`; see docs/file-system.md.
     `minimal`: of a planted bug, how many actions its shortest known trigger has.
     """
 
@@ -196,6 +198,7 @@ class Scenario:
     survives_outages: ClassVar[bool] = False
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
     calm: ClassVar[float] = 3.0
+    persistence: ClassVar[str] = POSIX
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0

@@ -17,6 +17,7 @@ import msgspec
 
 from ..properties.history import Value
 from .fault import Fault
+from .fs.models import POSIX
 
 __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
 
@@ -137,6 +138,8 @@ class Schedule(msgspec.Struct, frozen=True):
     reboot resets, as in schedules that were filed before there was this field.
 
     All faults end one virtual second after the last action, or at the time `calm_at` if that is later.
+
+    `persistence` is the model of the disks: `posix`, `ext4`, or `legacy` for a schedule whose file has no such field.
     """
 
     scenario: str
@@ -149,6 +152,7 @@ class Schedule(msgspec.Struct, frozen=True):
     budget: str = "quorum-safe"
     uptime: int = 0
     calm_at: float = 0.0
+    persistence: str = POSIX
 
     def replace(self, **changes: object) -> Schedule:
         """A copy with some fields changed."""

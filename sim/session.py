@@ -27,6 +27,7 @@ from .calling import carry_out
 from .clock import UPTIME
 from .fault import ANY
 from .frames import defined_at
+from .fs.models import LEGACY, MODELS
 from .machine import Machine
 from .monitoring import finished, interrupted, judged, started
 from .noise import NoiseSource
@@ -68,6 +69,7 @@ class Session:
     `scenario` is the class as the user wrote it; `mutant` picks one of its planted bugs, and `settings` may ask for another number of
     hosts (see `Scenario.sized`).  With `trace` the record will hold the full trace; with `keep_noise` what the noise did.
     Without `judge` no property is asked, so that a violation does not end the run: whoever has it run judges the record.
+    `persistence` is the model of the disks; by default it is the scenario's.
 
     Raises:
         ScenarioError: the scenario has no such mutant, or no hosts.
@@ -90,11 +92,15 @@ class Session:
         trace: bool = False,
         keep_noise: bool = False,
         judge: bool = True,
+        persistence: str | None = None,
     ) -> None:
         kind = scenario.mutant(mutant).fitted(settings or {})
         problem = validated(kind)
         if problem is not None:
             raise ScenarioError(problem)
+        persistence = scenario.persistence if persistence is None else persistence
+        if persistence not in (*MODELS, LEGACY):
+            raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         self.scenario = kind()
         self.operations = kind.operations()
         noise = noise or Noise()
@@ -110,6 +116,7 @@ class Session:
             budget=budget,
             uptime=uptime,
             calm_at=calm_at,
+            persistence=persistence,
         )
         self._changed = {name: value for name, value in chosen.items() if name not in usual or value != usual[name]}
         self._actions: list[Action] = []
@@ -137,6 +144,7 @@ class Session:
             settings=chosen,
             tolerates=kind.survives() if budget == "quorum-safe" else None,
             uptime=uptime,
+            persistence=persistence,
             trace=trace,
         )
         self.world.scenario = self.scenario
@@ -184,6 +192,7 @@ class Session:
             budget=schedule.budget,
             uptime=schedule.uptime,
             calm_at=schedule.calm_at,
+            persistence=schedule.persistence,
             reference=reference or schedule.scenario,
             trace=trace,
             keep_noise=keep_noise,

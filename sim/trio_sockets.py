@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 checkpoint_if_cancelled = trio.lowlevel.checkpoint_if_cancelled
 cancel_shielded_checkpoint = trio.lowlevel.cancel_shielded_checkpoint
 _STREAM = stdlib.SOCK_STREAM
+_NONBLOCK, _CLOEXEC = int(getattr(stdlib, "SOCK_NONBLOCK", 0)), int(getattr(stdlib, "SOCK_CLOEXEC", 0))
 
 __all__ = ["MODULES", "TrioSocket", "hooks", "make"]
 
@@ -59,7 +60,8 @@ class TrioSocket(_SocketType):
     _sock: SimSocket  # type: ignore[assignment]  # it has the methods that are called
 
     def __init__(self, sock: SimSocket) -> None:
-        self._sock = sock
+        self._owned = sock
+        self._sock = sock.core
         self._did_shutdown_SHUT_WR = False
         sock.setblocking(False)
         sock.awaited = True
@@ -158,10 +160,14 @@ def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # 
     Raises:
         OSError: of a kind that simulated hosts do not have.
     """
+    blocking, type = not type & _NONBLOCK, type & ~(_NONBLOCK | _CLOEXEC)  # noqa: A001
     if family not in (stdlib.AF_INET, stdlib.AF_INET6) or type not in (stdlib.SOCK_STREAM, stdlib.SOCK_DGRAM):
         kind = f"{stdlib.AddressFamily(family).name}, {stdlib.SocketKind(type).name}"
         raise OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {kind})")
-    return SimSocket(machine, family, type, proto)
+    sock = SimSocket(machine, family, type, proto)
+    if not blocking:
+        sock.setblocking(False)
+    return sock.hand_over()
 
 
 def hooks(machine: Machine) -> Mapping[Any, Any]:

@@ -13,6 +13,7 @@ from difflib import SequenceMatcher, get_close_matches
 from weakref import WeakSet
 
 from ..properties.verdict import Property
+from .fs.models import MODELS
 from .mix import FaultMix
 from .scenario import Scenario
 
@@ -69,6 +70,8 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
     outages: object = scenario.survives_outages
     if not isinstance(outages, bool):
         yield f"`survives_outages` is True or False, and not {outages!r}"
+    if scenario.persistence not in MODELS:
+        yield f"`persistence` is the model of the disks, {' or '.join(map(repr, MODELS))}, and not {scenario.persistence!r}"
     if not isinstance(scenario.faults, FaultMix):
         yield f"`faults` is a mix such as faults.kills() | faults.partitions(), and not {_kind(scenario.faults)}"
     elif "compromise-key" in scenario.faults.names() and not scenario.keys:

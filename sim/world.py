@@ -38,6 +38,7 @@ from .digest import BLOCK
 from .drive import Drive
 from .fault_ends import FaultEnds
 from .finalizers import Estate
+from .fs.models import POSIX
 from .interpose.host_signals import HostInterrupt
 from .machine import Delivery, Machine
 from .membership import REMOVED, SPARE, Membership
@@ -75,6 +76,7 @@ class World(Chronicle, Membership[Machine]):
     `programs` are the system's hosts; `clients` and `outsiders` are hosts that faults spare unless aimed at.  `noise` decides
     everything random; `tolerates` is how many system hosts may be impaired at once (None: any number).  `uptime` is for how many seconds,
     at most, machines have been on; with 0 all their clocks begin with the world, and are the same.
+    `persistence` is the model of the disks (`fs/models.py`).
     """
 
     def __init__(
@@ -89,6 +91,7 @@ class World(Chronicle, Membership[Machine]):
         settings: Mapping[str, Value] | None = None,
         tolerates: int | None = None,
         uptime: int = UPTIME,
+        persistence: str = POSIX,
         trace: bool = False,
     ) -> None:
         Chronicle.__init__(self, trace=trace)
@@ -98,14 +101,15 @@ class World(Chronicle, Membership[Machine]):
         self.noise = noise if noise is not None else NoiseSource(seed, Noise())
         self.tolerates = tolerates
         self.uptime = uptime
-        self.network = Network(self)
+        self.persistence: str = persistence
+        self.network: Network = Network(self)
         self.system = tuple(programs)
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
         """What will happen, as a heap."""
         self._dead: list[tuple[Machine, Engine]] = []
         self._buried = False
-        self.estate = Estate()
+        self.estate: Estate = Estate()
         self.trap = TaskTrap(partial(arrange, self))
         self.drive = Drive(self, self.trap)
         self._ends = 0
@@ -116,6 +120,8 @@ class World(Chronicle, Membership[Machine]):
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
         self.on_death: Callable[[Machine], None] = lambda _machine: None
+        self.choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
+        """Returns the `keep` that a power loss uses.  A search over disk states replaces it."""
         self.strike_index: int | None = None
         self.strike_action = 0
         self.striking: Fault | None = None
@@ -394,12 +400,12 @@ class World(Chronicle, Membership[Machine]):
         """Stop a host for ever where it stands.
 
         Without `keep` only the process dies: peers' messages are lost, the disk keeps what was written.  With it the machine
-        loses power and the disk keeps what `keep` says (see `disk.py`).  Returns what to tell people about the disk.
+        loses power and the disk keeps what `keep` says (see `fs/power_loss.py`).  Returns what to tell people about the disk.
         """
         assert machine.alive
         kept = ""
         if keep is not None:
-            survived, pending = machine.disk.power_loss(keep)
+            survived, pending = machine.disk.power_loss(self.choose_keep(machine, keep))
             kept = f"kept {survived} of {pending} units not yet synced"
         kind = "kill" if keep is None else "power-loss"
         self._emit(kind, machine.name, cause, {"mode": "process" if keep is None else "power", "kept": kept})
@@ -415,6 +421,8 @@ class World(Chronicle, Membership[Machine]):
         machine.engine = machine.handle = None
         machine.paused = False
         machine.held.clear()
+        if machine.disk.mappings:
+            machine.disk.absorb_stores(unmap=True)
         machine.wake_ticket += 1
         machine.wake_at = inf
         if machine.stack is not None:

@@ -28,7 +28,7 @@ class Point(msgspec.Struct, frozen=True):
 class Crash(msgspec.Struct, frozen=True):
     """A crash of the host that crosses a boundary, or of all hosts of the system at that moment, if it is `together`.
 
-    `keep` is `kill`, or what a power loss keeps (`sim/disk.py`).
+    `keep` is `kill`, or what a power loss keeps (`sim/fs/power_loss.py`).
     """
 
     point: Point

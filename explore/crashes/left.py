@@ -98,7 +98,7 @@ class Remains:
         self._sent[name] += event == "send"  # which takes effect behind this boundary
         printed = len(machine.world.logs)
         promised = self._promises.of(machine, event, disk.written), printed
-        alike = machine.program, machine.observed.get("role"), printed, len(machine.disk.directories)
+        alike = machine.program, machine.observed.get("role"), printed
         found = []
         for keep in keeps:
             left = disk.written if keep == KILL else disk.after(keep)

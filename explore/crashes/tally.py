@@ -143,6 +143,7 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
         raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
     found.asked.setdefault("exhaustive", True)  # as all were before one could choose
     found.asked.setdefault("states", asked.get("states"))  # an older file has other crashes, unless their number is the same
+    found.asked.setdefault("persistence", asked.get("persistence"))  # likewise
     for name, value in asked.items():
         if found.asked.get(name) != value:
             what = (

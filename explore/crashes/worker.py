@@ -46,6 +46,7 @@ class Asked(msgspec.Struct, frozen=True):
     states: int | None = None
     workload: Schedule | None = None
     """The workload, if the caller has drawn it.  Drawing it runs the scenario, which may leave state in imported modules."""
+    persistence: str | None = None
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -112,6 +113,7 @@ def serve(connection: Connection, asked: Asked) -> None:
             together=asked.together,
             reference=asked.scenario,
             settings=asked.settings,
+            persistence=asked.persistence,
         )
         options = {name: getattr(asked, name) for name in ("states", "samples", "again", "together", "exhaustive")}
         survey = Survey(scenario, schedule, **options)

@@ -56,6 +56,7 @@ def workload(
     together: bool = False,
     reference: str | None = None,
     settings: Mapping[str, Value] | None = None,
+    persistence: str | None = None,
 ) -> Schedule:
     """A schedule of so many calls and no faults; a pure function of its arguments and of the scenario.  Cost: one run, and some short ones.
 
@@ -63,7 +64,7 @@ def workload(
     that another process made.
 
     With `noise` disks take time, and messages are late, overtake each other, and come twice.  `together` says that all hosts will crash
-    at once.
+    at once.  `persistence` replaces the scenario's model of the disks.
 
     Raises:
         ScenarioError: the scenario has no such mutant.
@@ -77,7 +78,7 @@ def workload(
     # The first seed has the scenario's simplest settings, where others do not lead to much more; and each other seed some of its own.
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
-    header = header.replace(noise=NOISE if noise else Noise())
+    header = header.replace(noise=NOISE if noise else Noise(), persistence=persistence or scenario.persistence)
     if not specs or not operations:  # hosts may do something by themselves, as a plain script does
         return header
     header = header.replace(settings={**header.settings, CLIENTS: kind.clients + SPARE})

@@ -120,6 +120,7 @@ def planned(
     settings |= {HOSTS: hosts} if hosts is not None else {}
     settings |= {CLIENTS: clients} if clients > kind.clients else {}
     schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=NOISE, settings=settings, mutant=mutant, uptime=UPTIME)
+    schedule = schedule.replace(persistence=scenario.persistence)
     boundary = _boundary(drill, scenario, schedule, injected)
     actions: list[Action] = [*calls, Inject(injected, drill.fault, boundary), *then]
     return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))  # stable: the failure comes after the burst

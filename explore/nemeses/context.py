@@ -90,6 +90,7 @@ class Context:
             mutant=mutant,
             budget=budget or ("quorum-safe" if random.random() < 0.6 else "unlimited"),
             uptime=UPTIME,
+            persistence=scenario.persistence,
         )
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))

@@ -18,6 +18,7 @@ _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:C
 _GAPS = "indices may be missing: operations were left out on purpose"
 _IGNORE = "fields of JSON that mean nothing, with commas between; others that nobody knows are errors"
 _FAULTS = "instead of the scenario's own: all, or kinds with commas between (see `killpoint faults`)"
+_PERSISTENCE = "what a power loss can do to a disk: only what was synced is safe, or as on ext4 (default: the scenario's, or posix)"
 _NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
 
 
@@ -92,6 +93,7 @@ def _explore(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
+    command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help="on so many processes, to the same end (default 1)")
     command.add_argument("--dask", metavar="ADDRESS", help="on the workers of the dask.distributed scheduler there, to the same end")
     command.add_argument(
@@ -165,6 +167,7 @@ def _crashes(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument("--noise", action="store_true", help="disks take time; messages are late, overtake each other, and come twice")
     command.add_argument("--together", action="store_true", help="all hosts of the system crash at once, so that no replica helps")
+    command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
     command.add_argument("--again", action="store_true", help="crash a second time, at every boundary of the recovery")
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help="on so many processes, to the same end (default 1)")
     command.add_argument("--resume", action="store_true", help="go on where the same command was interrupted")

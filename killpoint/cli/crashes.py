@@ -39,7 +39,7 @@ from .shrink import followed
 
 __all__ = ["run"]
 
-ASKED = ("scenario", "mutant", "operations", "seed", "states", "samples", "again", "noise", "together", "exhaustive", "most")
+ASKED = ("scenario", "mutant", "operations", "seed", "states", "samples", "again", "noise", "together", "exhaustive", "most", "persistence")
 """The options on which the outcomes depend."""
 
 SAVE_EVERY = 2.0
@@ -75,6 +75,7 @@ class _Survey:
         self.options = options
         self.scenario = sound_scenario(options.scenario, options.mutant)
         options.states = state_limit(self.scenario, options.states)
+        options.persistence = options.persistence or self.scenario.persistence
         self.tally = Tally()
         self.coverage = Coverage()
         self._begun: Begun | None = None
@@ -99,6 +100,7 @@ class _Survey:
             noise=options.noise,
             together=options.together,
             reference=options.scenario,
+            persistence=options.persistence,
         )
         self._sized = self.scenario.fitted(self._workload.settings)
 
@@ -261,6 +263,7 @@ class _Survey:
         words = ["killpoint", "crashes", options.scenario, "--operations", str(options.operations), "--seed", str(options.seed)]
         words += ["--mutant", options.mutant] if options.mutant else []
         words += ["--states", str(options.states), "--samples", str(options.samples)]
+        words += ["--persistence", options.persistence] if options.persistence != self.scenario.persistence else []
         words += ["--most", str(options.most)] if options.most is not None else []
         words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
@@ -316,7 +319,7 @@ class _Survey:
             plain = msgspec.to_builtins(violation)
             if finding is not None and finding.record.failure is not None:
                 plain |= {**as_plain(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
-                plain |= {"confirmed": finding.confirmation.same}
+                plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4}
             elif (path := self._unshrunk.get((violation.property, violation.kind))) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)

@@ -18,7 +18,7 @@ from pathlib import Path
 from rich.progress import Progress
 
 from ..explore.campaign import search
-from ..explore.catalog import with_faults
+from ..explore.catalog import with_faults, with_persistence
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
 from ..explore.novelty import Novelty
@@ -221,6 +221,7 @@ class _Campaign:
         words += ["--budget", options.budget] if options.budget else []
         words += ["--faults", options.faults] if options.faults else []
         words += ["--nemesis", options.nemesis] if options.nemesis else []
+        words += ["--persistence", options.persistence] if options.persistence else []
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--dask", options.dask] if options.dask else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
@@ -234,7 +235,7 @@ def run(options: Namespace) -> int:
     if options.examples is not None and options.start >= options.examples:
         raise UsageError(f"--start {options.start} leaves nothing to run: schedules go up to --examples {options.examples}")
     refuse_unwritable_folder(options.out)
-    scenario = with_faults(sound_scenario(options.scenario, options.mutant), options.faults)
+    scenario = with_persistence(with_faults(sound_scenario(options.scenario, options.mutant), options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         return gather(options, scenario, MINUTE)
@@ -318,6 +319,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | Saved) -> dict[str, o
     verdict = record.failure
     assert verdict is not None
     common = {**as_plain(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
+    common["ext4"] = finding.ext4
     if isinstance(finding, Saved):
         return {**common, "found_at": None}
     return {

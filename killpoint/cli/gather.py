@@ -29,7 +29,8 @@ __all__ = ["campaign_of", "gather", "pool_for"]
 
 def campaign_of(options: Namespace) -> Campaign:
     """What other processes need to know of this command."""
-    return Campaign(options.scenario, options.seed, options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis)
+    chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
+    return Campaign(options.scenario, options.seed, *chosen)
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:

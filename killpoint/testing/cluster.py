@@ -24,6 +24,7 @@ from ..run import Run
 from ..sim.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
+from ..sim.fs.models import MODELS
 from ..sim.record import Record, Strike
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
@@ -111,9 +112,10 @@ class Cluster:
         budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
         check: If False, a violation ends the run without raising, and later steps do nothing.
+        persistence: What a power loss can do to a disk, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
 
     Raises:
-        ScenarioError: the scenario is malformed, or has no such mutant, setting or budget.
+        ScenarioError: the scenario is malformed, or there is no such mutant, setting, budget or persistence model.
     """
 
     def __init__(
@@ -126,13 +128,18 @@ class Cluster:
         noise: Noise | None = None,
         budget: str | None = None,
         check: bool = True,
+        persistence: str | None = None,
     ) -> None:
+        if persistence not in (None, *MODELS):
+            raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         if budget not in (None, "quorum-safe", "unlimited"):
             raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
         reference, limit = _reference(scenario), budget or "unlimited"
-        session = Session(scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference)
+        session = Session(
+            scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference, persistence=persistence
+        )
         self._open(scenario, session, check=check)
         self._infer_budget = budget is None
 

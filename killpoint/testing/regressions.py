@@ -11,8 +11,10 @@ from hypothesis import Phase
 
 from ..explore.catalog import refers_to
 from ..explore.finding import UNSHRUNK, save
+from ..explore.saved import applies_under
 from ..explore.stale import stale_warning
 from ..sim import codec
+from ..sim.fs.models import EXT4
 from ..sim.session import run
 from .config import Config
 from .errors import PropertyFailedError
@@ -35,6 +37,7 @@ class Regressions:
         self._config = config
         self._options = config.options
         self._key = f"{codec.FORMAT} {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
+        self._key += b" ext4" if kind.scenario.persistence == EXT4 else b""
         self.replayed = 0
 
     def replay_file(self, path: Path) -> BaseException | None:
@@ -68,7 +71,8 @@ class Regressions:
         owners = (config.name, self._kind.scenario.label()) if config.has_phase(Phase.reuse) else ()
         for path in sorted({path for owner in owners for path in self._options.folder.glob(f"{owner}-*.json")}):
             with suppress(codec.ScheduleError):  # it is of an earlier form of the scenario, or not a schedule at all
-                meant = self._belongs(path) and self._kind.budget in (None, codec.header(path).budget)
+                header = codec.header(path)
+                meant = self._belongs(path) and self._kind.budget in (None, header.budget) and applies_under(header, self._kind.scenario)
                 if meant and (failed := self._replay_saved(path)) is not None:
                     return failed
         return self._replay_database()

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
-from ..explore.finding import being_shrunk, file_name, found, save
+from ..explore.ext4_check import ext4_lines
+from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found, save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.retold import retold
 from ..explore.shrink import Shrinker
@@ -41,7 +42,8 @@ def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, a
 def report_run(kind: type[BaseMachine], config: Config, record: Record, path: Path, heading: str, again: str = "") -> PropertyFailedError:
     """Describe a failing run that is saved in `path`."""
     lines = [*failing_lines(record), f"{heading}: {path}; {conditions_text(record, seed=False)}:"]
-    lines += [*run_lines(retold(record, kind.scenario)), *_commands(config, path, again)]
+    lines += [*run_lines(retold(record, kind.scenario)), *ext4_lines(compare_with_ext4(record, kind.scenario))]
+    lines += _commands(config, path, again)
     return PropertyFailedError(lines, path, config.options.replay_command(path), kind.scenario, record)
 
 
@@ -64,7 +66,7 @@ def report_steps(
     else:
         schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
     if violated and isinstance(run, Record):
-        schedule += graph_lines(confirm_on_graph(run, kind.scenario))
+        schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + ext4_lines(compare_with_ext4(run, kind.scenario))
         lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *_commands(config, path, again)]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)
     error.add_note("\n".join([*schedule, *_commands(config, path, again)]))

@@ -35,6 +35,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from ..wal.end_mark import End
 from ..wal.examining import read_log
+from ..wal.ordinary import make_directory
 from ..wal.reading import find_segments
 from ..wal.report import DamageError as LogDamageError
 from ..wal.report import Report
@@ -109,7 +110,7 @@ class Shardex:
         """
         directory = Path(directory)
         try:
-            (directory / SHARDS).mkdir(parents=True, exist_ok=True)
+            make_directory(directory / SHARDS)
             lock = Lock(directory, "writing to")
             try:
                 if any((directory / name).exists() for name in FILES):

@@ -16,6 +16,7 @@ from time import perf_counter
 import msgspec
 
 from ..wal.examining import read_log
+from ..wal.ordinary import make_directory
 from ..wal.reading import find_segments
 from ..wal.report import Damage
 from ..wal.report import DamageError as LogDamageError
@@ -173,7 +174,7 @@ class CrashRecovery:
                 lock = Lock(self.directory, "recovering")
                 try:
                     if self._only_log():
-                        (self.directory / SHARDS).mkdir(exist_ok=True)
+                        make_directory(self.directory / SHARDS)
                         write_manifest(self.directory, Manifest(self.config))
                         self.statistics.unchecked += ("the manifest was made anew, so transactions that were only in shards may be lost",)
                 finally:

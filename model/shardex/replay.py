@@ -11,7 +11,7 @@ from pathlib import Path
 
 import numpy as np
 
-from ..wal.ordinary import read_file, replace_ordinary
+from ..wal.ordinary import make_directory, read_file, replace_ordinary
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
@@ -86,7 +86,7 @@ class Replay:
     def _keep(self, path: Path) -> None:
         """Copy a damaged file, for people who know more about it."""
         with suppress(OSError):
-            self._damaged.mkdir(exist_ok=True)
+            make_directory(self._damaged)
             replace_ordinary(self._damaged / path.name, read_file(path))
 
     # ---- the log

@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
 
-from ..wal.ordinary import read_file, try_lock
+from ..wal.ordinary import make_directory, read_file, try_lock
 from .records import Records
 from .snapshots import Snapshots
 from .storage import END_MARK, MARK, DamageError, DirectoryError, Storage
@@ -77,7 +77,7 @@ class DirectoryLock:
             OSError: it cannot be written.
             DirectoryError: another daemon has it, or it holds something else.
         """
-        self._directory.mkdir(parents=True, exist_ok=True)
+        make_directory(self._directory)
         self._check()
         self._descriptor = os.open(self._directory / "lock", os.O_RDWR | os.O_CREAT, 0o600)
         if not try_lock(self._descriptor):

@@ -17,7 +17,7 @@ from zlib import crc32
 
 import msgspec
 
-from ..wal.ordinary import read_file, replace_ordinary
+from ..wal.ordinary import make_directory, read_file, replace_ordinary
 from .records import Cell, RecordKey, Records
 
 __all__ = ["Snapshots", "decode_snapshot", "encode_snapshot"]
@@ -109,7 +109,7 @@ class Snapshots:
 
     def open(self) -> None:
         """Make the directory."""
-        self._directory.mkdir(parents=True, exist_ok=True)
+        make_directory(self._directory)
 
     def found(self) -> list[int]:
         """The `commit_ts` of each, latest first."""

@@ -22,7 +22,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ..wal import EndMark, SegmentedLog, WalCorruptionError
-from ..wal.ordinary import read_file, replace_ordinary, sync_directory
+from ..wal.ordinary import make_directory, read_file, replace_ordinary, sync_directory
 from .events import Archive, decode_transactions, encode_archive, pack
 from .old_log import ADVICE, OldLog
 from .records import Agent, Operation, RecordKey, Transaction
@@ -67,7 +67,7 @@ class EventLog:
 
     def open(self, committed: int) -> None:
         """Read the log; see `Storage.open`."""
-        self._history.mkdir(parents=True, exist_ok=True)
+        make_directory(self._history)
         archives = _chain(self._found())
         end = archives[-1][1] if archives else 0
         old = self._directory.with_name("events.wal")

@@ -18,7 +18,7 @@ except ImportError:
 else:
     CAN_LOCK = True
 
-__all__ = ["CAN_LOCK", "Directory", "read_file", "replace_ordinary", "sync_data", "sync_directory", "try_lock", "write_at"]
+__all__ = ["CAN_LOCK", "Directory", "make_directory", "read_file", "replace_ordinary", "sync_data", "sync_directory", "try_lock", "write_at"]
 
 
 def try_lock(descriptor: int) -> bool:
@@ -50,6 +50,24 @@ def sync_directory(path: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def make_directory(path: Path) -> None:
+    """Create a directory and its missing parents, and make their names durable.
+
+    The name of the deepest directory that exists is synced too: an earlier process may have been killed right after creating it.
+    """
+    path = path.absolute()
+    if path.is_dir():
+        try:
+            sync_directory(path.parent)
+        except OSError as error:  # a parent that cannot be read or written is not one in which this program has created anything
+            if not isinstance(error, PermissionError) and error.errno not in (errno.EROFS, errno.EINVAL):
+                raise
+        return
+    make_directory(path.parent)
+    path.mkdir(exist_ok=True)
+    sync_directory(path.parent)
 
 
 def read_file(path: Path) -> bytes:
@@ -121,9 +139,8 @@ class Directory:
 
     def make(self, name: str, data: bytes) -> None:
         """Write a new file, in place of one that has the name."""
-        if not self._path.is_dir():
-            self._path.mkdir(parents=True)
-            sync_directory(self._path.parent)
+        if not self._open and not self.names():
+            make_directory(self._path)
         self._open[name] = os.open(self._path / name, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
         write_at(self._open[name], data, 0)
 

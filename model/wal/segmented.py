@@ -338,20 +338,18 @@ class SegmentedLog:
         old = 0
         while old + 1 < len(self._segments) and self._segments[old + 1].first <= sequence:
             old += 1
-        if not old:
-            return
-        for segment in self._segments[:old]:  # the oldest first: a crash leaves no hole
+        for segment in self._segments[:old]:  # the oldest first, each durable before the next: a power loss leaves no hole
             if len(self._spares) < SPARES and segment.size == self._segment_size:
                 self._files.rename(segment.path.name, f"{segment.epoch:010d}.spare")
                 self._spares.append(f"{segment.epoch:010d}.spare")
             else:
                 self._files.remove(segment.path.name)
             del self._segments[0]
-        try:
-            self.settle_spares()
-        except OSError as error:
-            self._fail(error)
-            raise
+            try:
+                self.settle_spares()
+            except OSError as error:
+                self._fail(error)
+                raise
 
     def settle_spares(self) -> None:
         """Make durable which segments are spare now: else they may be part of the log after a power loss, and have another content."""

@@ -5,7 +5,8 @@ What the interposed functions do raises none of them, so an event that is raised
 another way: a C extension, or a function of the standard library that is not interposed.  Reading code is no escape.
 
 By default an escape is an error at its call site, before anything has happened.  With `warn` it happens, is told of once per place, and
-counted.  Clocks and entropy that a C extension reads by itself raise no events; those only the determinism check finds.
+counted.  `foreign.py` reports calls through `ctypes` in the same way.  Files, clocks and entropy that a C extension uses by itself raise no
+events; only the determinism check can find those.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["POLICIES", "VARIABLE", "EscapeError", "watch"]
+__all__ = ["POLICIES", "VARIABLE", "EscapeError", "report", "watch"]
 
 POLICIES = ("error", "warn")
 
@@ -33,6 +34,7 @@ VARIABLE = "KILLPOINT_ESCAPES"
 """The environment variable that holds the policy, so that processes that are started inherit it."""
 
 _FILES = ("open", "sqlite3.connect", "os.truncate", "os.mkdir", "os.rename", "os.remove", "os.rmdir", "os.link", "os.symlink", "os.chmod")
+_METADATA = ("os.chown", "os.utime", "os.setxattr", "os.removexattr")
 _PROCESS = ("os.chdir", "os.putenv", "os.unsetenv", "os.system", "os.exec", "os.fork", "os.posix_spawn", "os.kill")
 _NETWORK = (
     "socket.connect",
@@ -45,7 +47,7 @@ _NETWORK = (
 )
 _OTHER = ("_thread.start_new_thread", "_thread.start_joinable_thread", "fcntl.fcntl", "fcntl.flock", "fcntl.lockf", "signal.pthread_kill")
 _MAPPING = "mmap.__new__"
-_EVENTS = frozenset((*_FILES, *_PROCESS, *_NETWORK, *_OTHER, _MAPPING))
+_EVENTS = frozenset((*_FILES, *_METADATA, *_PROCESS, *_NETWORK, *_OTHER, _MAPPING))
 _WATCHED = _EVENTS | debugging.EVENTS
 """One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
@@ -78,8 +80,17 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
             if not machine.alive:
                 raise OSError(errno.EIO, "the program that does this is dead")  # its clean-up code, which no kill would have run
             if event == _MAPPING:
-                raise OSError(errno.ENODEV, f"mmap: the disk of {machine.name} is simulated; its files can be read and written, not mapped")
+                raise OSError(errno.ENODEV, f"mmap: a file of {machine.name} can be mapped by mmap.mmap itself, and not by a subclass")
             _escaped(machine, event, arguments)
+
+
+def report(what: str, arguments: tuple[Any, ...]) -> None:
+    """Treat a call that raises no audit event as an escape, if a host makes it."""
+    machine = running.machine()
+    if machine is not None:
+        if not machine.alive:
+            raise OSError(errno.EIO, "the program that does this is dead")
+        _escaped(machine, what, arguments)
 
 
 def _harmless(event: str, arguments: tuple[Any, ...]) -> bool:

@@ -1,11 +1,7 @@
-"""Files, as `open`, `os` and `pathlib` give them to a host: on its simulated disk.
+"""File objects on a host's simulated disk: `open` and `io.FileIO`.
 
-A host's files begin at `/`, which is also its working directory; nothing outside exists for it, but for the code that it runs and what is
-installed with it: below the interpreter's and the packages' folders real files can be read, and not written.
-
-Every operation is a boundary, as those of `host.disk` are.  What is written is durable after `os.fsync` of the file, and its name after
-`os.fsync` of its directory; a directory that is made is durable at once, unlike on a real disk.  Only who syncs waits for the disk, for as
-long as an operation of `host.disk` would: all else ends in the kernel's cache, and takes no virtual time.
+A host's files begin at `/`, which is also its first working directory.  Nothing else exists for it, except for the code that it runs: below
+the folders of the interpreter and of packages, real files can be read and not written.  The file system itself is in `sim/fs/`.
 """
 
 from __future__ import annotations
@@ -13,61 +9,61 @@ from __future__ import annotations
 import errno
 import io
 import os
-import stat as modes
 import sys
-import zlib
 import zoneinfo
 from collections.abc import Callable, Iterator
-from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any, NoReturn
+from operator import index
+from typing import TYPE_CHECKING, Any
 
-from ..clock import EPOCH
-from ..disk import BLOCK
-from . import threads
+from ..fs.filesystem import PRESENT
+from ..fs.nodes import BLOCK, Directory
+from ..fs.open_file import OpenFile
+from ..fs.paths import fail
+from ..fs.process import FIRST_DESCRIPTOR, HostFiles, files_of
 
 if TYPE_CHECKING:
-    from ..disk import Inode
     from ..machine import Machine
 
-__all__ = ["FIRST_DESCRIPTOR", "PRESENT", "HostFile", "HostFiles", "fail", "files_of", "is_code", "name_of", "open_file"]
-__all__ += ["temporary_folder", "temporary_names"]
-
-FIRST_DESCRIPTOR = 2_000_000
-"""Descriptors of simulated files begin far above real ones."""
-
-_SYNCHRONOUS = getattr(os, "O_SYNC", 0) | getattr(os, "O_DSYNC", 0)
-
-_SPARSE = (getattr(os, "SEEK_DATA", 3), getattr(os, "SEEK_HOLE", 4))
+__all__ = ["FIRST_DESCRIPTOR", "PRESENT", "HostFile", "HostFiles", "as_bytes", "fail", "files_of", "is_code", "is_real", "name_of"]
+__all__ += ["open_file", "open_raw", "temporary_folder", "temporary_names"]
 
 TEMPORARY = "tmp"
-PRESENT = ("dev", "etc", "home", "mnt", "opt", "root", "run", "srv", TEMPORARY, "usr", "var", "var/lib", "var/log", "var/run", "var/tmp")
-"""Directories that every disk has."""
 
 _CODE = tuple(
     sorted({os.path.realpath(folder) + "/" for folder in (sys.prefix, sys.base_prefix, os.path.dirname(os.__file__))})  # noqa: PTH120
 ) + tuple(f"{folder}/" for folder in zoneinfo.TZPATH)
 
+_FLAGS = {"r": os.O_RDONLY, "w": os.O_CREAT | os.O_TRUNC, "a": os.O_CREAT | os.O_APPEND, "x": os.O_CREAT | os.O_EXCL}
+
+_BUFFER = BLOCK if sys.version_info < (3, 14) else io.DEFAULT_BUFFER_SIZE
+"""The size that `open` chooses for a file with blocks of `BLOCK` bytes."""
+
 Real = Callable[..., Any]
-
-
-def fail(error: int, path: object) -> NoReturn:
-    """Raise an error as the operating system does."""
-    raise OSError(error, os.strerror(error), path)
+Opener = Callable[[Any, int], int]
 
 
 def is_code(path: object) -> bool:
-    """True for real files that belong to the code: below the interpreter, or sources and what is installed."""
+    """Return True for real files that belong to the code: sources, and everything below the interpreter or `site-packages`."""
     if not isinstance(path, str | bytes | os.PathLike):
         return False
     name = os.fsdecode(path)
     return name.startswith(_CODE) or "/site-packages/" in name or (name.startswith("/") and name.endswith((".py", ".pyc")))
 
 
+def is_real(machine: Machine, path: object) -> bool:
+    """Return True if reading a path goes to the real disk: it belongs to the code, and the simulated disk does not have it."""
+    if not is_code(path):
+        return False
+    try:
+        return files_of(machine).locate(path).node is None
+    except OSError:
+        return True
+
+
 def name_of(path: Any) -> str:
-    """The name on the disk of what a program calls a path."""
-    text = os.fsdecode(path)
+    """Return a path without its leading slash, `.` and `..`.  The disk is not consulted."""
     parts: list[str] = []
-    for part in text.split("/"):
+    for part in os.fsdecode(path).split("/"):
         if part == "..":
             parts = parts[:-1]
         elif part not in ("", "."):
@@ -75,272 +71,139 @@ def name_of(path: Any) -> str:
     return "/".join(parts)
 
 
-class HostFiles:
-    """What a program of a host has open, and what it can ask of its disk."""
-
-    def __init__(self, machine: Machine) -> None:
-        if machine.handle is None:
-            raise OSError(errno.EIO, "the program that does this is dead")
-        self.machine = machine
-        self.handle = machine.handle
-        self.disk = self.handle.disk
-        self.image = machine.disk
-        self.open: dict[int, HostFile] = {}
-        self.directories: dict[int, str] = {}
-        self.flocks: dict[int, dict[int, bool]] = {}
-        """By file, which descriptors hold a lock, and whether it is exclusive."""
-        self.locks: dict[str, Any] = {}
-        self.memories: dict[str, Any] = {}
-        """Locks and shared memory of databases, for the connections of one process, by file."""
-        self._next = FIRST_DESCRIPTOR
-
-    def descriptor(self) -> int:
-        """A number that no other open file has."""
-        self._next += 1
-        return self._next
-
-    def at_once(self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None) -> int:
-        """An operation of the disk; see `SimDisk.at_once`."""
-        return self.disk.at_once(operation, path, data, offset, file)
-
-    def wait_for_disk(self) -> None:
-        """Block for as long as the disk takes to sync something: the thread that asks, or else the whole host.
-
-        Who syncs several times in a row without a thread blocks once.  All of that happens at one moment of the world, so the host would
-        stand still for the sum, however soon the disk is well again.
-        """
-        if self.handle is self.machine.handle and (threads.current() is not None or not self.machine.clock.blocked):
-            seconds = self.disk.latency()
-            if seconds > 0.0:
-                threads.block(self.machine, seconds)
-
-    def is_directory(self, name: str) -> bool:
-        """True if there is such a directory."""
-        return name in PRESENT or self.image.is_directory(name)
-
-    def parent(self, name: str, path: object) -> None:
-        """Check that the directory that something is to be in exists."""
-        above = name.rpartition("/")[0]
-        if not self.is_directory(above):
-            fail(errno.ENOTDIR if self.image.exists(above) else errno.ENOENT, path)
-
-    def status(self, inode: Inode | None, directory: str = "") -> os.stat_result:
-        """What `os.stat` says of a file, or of a directory for None."""
-        if inode is None:
-            number = 2 if not directory else 1 << 40 | zlib.crc32(directory.encode())  # no two directories are the same file
-            return _status(modes.S_IFDIR | 0o755, number, BLOCK, EPOCH, 0)
-        return _status(modes.S_IFREG | 0o644, inode.number + 3, len(inode.cached), inode.modified, len(inode.holes))
-
-
-@lru_cache(4096)
-def _status(kind: int, number: int, size: int, when: float, holes: int) -> os.stat_result:
-    """What `os.stat` says; programs ask for the same again and again."""
-    more = {f"st_{which}time{unit}": value for which in "amc" for unit, value in (("", when), ("_ns", round(when * 1e9)))}
-    more |= {"st_blksize": BLOCK, "st_blocks": (-(-size // BLOCK) - holes) * (BLOCK // 512), "st_rdev": 0}
-    return os.stat_result((kind, number, 1, 1, 0, 0, size, int(when), int(when), int(when)), more)
-
-
-def files_of(machine: Machine) -> HostFiles:
-    """What the present program of a machine has open."""
-    files = machine.files
-    if files is None or files.handle is not machine.handle:
-        files = machine.files = HostFiles(machine)
-    return files
+def as_bytes(data: Any) -> bytes:
+    """Return the content of a bytes-like object.  Unlike `bytes`, refuse integers and lists."""
+    return data if type(data) is bytes else bytes(memoryview(data))
 
 
 class HostFile(io.RawIOBase):
-    """A file that a program of a host has open, unbuffered."""
+    """The `io.FileIO` of a host.  `path` may be a descriptor, and `flags` are those of `os.open`."""
 
-    def __init__(self, machine: Machine, path: Any, flags: int) -> None:
+    closefd = False
+
+    def __init__(self, machine: Machine, path: Any, flags: int, *, closefd: bool = True, opener: Opener | None = None) -> None:
         files = self._files = files_of(machine)
-        name = name_of(path)
-        self.name = path
-        self.mode = "rb+"
-        self._path = name
-        self._died = False
-        self._read = flags & os.O_ACCMODE != os.O_WRONLY
-        self._write = flags & os.O_ACCMODE != os.O_RDONLY
-        self._append = bool(flags & os.O_APPEND)
-        self._durably = bool(flags & _SYNCHRONOUS)
-        self._position = 0
-        if files.is_directory(name):
-            fail(errno.EISDIR, path)
-        if not files.image.exists(name):
-            if not flags & os.O_CREAT:
-                fail(errno.ENOENT, path)
-            files.parent(name, path)
-            files.at_once("create", name)
-            self._inode = files.image.create(name)
-            self._inode.modified = machine.clock.wall()
+        self.name = path if isinstance(path, int) else os.fspath(path)
+        if isinstance(path, int):
+            descriptor = path
+        elif not closefd:
+            raise ValueError("Cannot use closefd=False with file name")
         else:
-            if flags & os.O_EXCL and flags & os.O_CREAT:
-                fail(errno.EEXIST, path)
-            self._inode = files.image.file(name)
-            if flags & os.O_TRUNC and self._write and self._inode.cached:
-                self.truncate(0)
-        self._descriptor = files.descriptor()
-        files.open[self._descriptor] = self
+            descriptor = files.open_path(path, flags, 0o666) if opener is None else opener(self.name, flags)
+        if index(descriptor) < 0:
+            raise ValueError("negative file descriptor")
+        file = files.open.get(descriptor)
+        if file is None:
+            raise OSError(errno.EBADF, f"descriptor {descriptor} is not a file of {machine.name}: a simulated host has no real descriptors")
+        if isinstance(file.node, Directory):
+            if not isinstance(path, int):
+                files.close(descriptor)
+            fail(errno.EISDIR, path)
+        self._descriptor = descriptor
+        self._read, self._write = not flags & os.O_WRONLY, bool(flags & (os.O_WRONLY | os.O_RDWR))
+        self._died = False
+        self.closefd = closefd
+        kind = "x" if flags & os.O_EXCL else "a" if flags & os.O_APPEND else "r" if self._read else "w"
+        self.mode = f"{kind}b{'+' if self._read and self._write else ''}"
+        if flags & os.O_APPEND:
+            file.position = file.size
 
     @property
-    def alive(self) -> bool:
-        """True while the program lives that opened the file."""
-        return self._files.handle is self._files.machine.handle
+    def _file(self) -> OpenFile:
+        return self._files.open.get(self.fileno()) or fail(errno.EBADF)
+
+    def fileno(self) -> int:
+        """Return the descriptor, a number that no real descriptor has."""
+        if self.closed:
+            raise ValueError("I/O operation on closed file")
+        return self._descriptor
 
     def readable(self) -> bool:
-        """As `io.RawIOBase.readable`."""
+        """Return True if the file was opened for reading."""
+        self.fileno()
         return self._read
 
     def writable(self) -> bool:
-        """As `io.RawIOBase.writable`."""
+        """Return True if the file was opened for writing."""
+        self.fileno()
         return self._write
 
     def seekable(self) -> bool:
-        """Always."""
+        """Return True."""
+        self.fileno()
         return True
 
-    def fileno(self) -> int:
-        """A number that no real descriptor has."""
-        self._check()
-        return self._descriptor
-
-    def isatty(self) -> bool:
-        """Never."""
-        return False
-
     def tell(self) -> int:
-        """Where the next byte is read or written."""
-        self._check()
-        return self._position
+        """Return the current offset."""
+        return self._file.position
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        """Read and write from elsewhere."""
-        self._check()
-        if whence in _SPARSE:
-            self._position = self._stretch(offset, hole=whence == os.SEEK_HOLE)
-            return self._position
-        start = {os.SEEK_SET: 0, os.SEEK_CUR: self._position, os.SEEK_END: len(self._inode.cached)}.get(whence)
-        if start is None or start + offset < 0:
-            fail(errno.EINVAL, self.name)
-        self._position = start + offset
-        return self._position
+        """Set the offset, and return it."""
+        return self._file.seek(offset, whence)
 
-    def _stretch(self, offset: int, *, hole: bool) -> int:
-        """Where the next hole begins, or the next data; the end of the file counts as a hole."""
-        size, holes = len(self._inode.cached), self._inode.holes
-        if not 0 <= offset < size:
-            fail(errno.ENXIO, self.name)
-        while offset < size and (offset // BLOCK in holes) != hole:
-            offset = (offset // BLOCK + 1) * BLOCK
-        if offset >= size and not hole:
-            fail(errno.ENXIO, self.name)
-        return min(offset, size)
+    def read(self, size: int | None = -1) -> bytes:
+        """Read at most `size` bytes, or to the end."""
+        if not self.readable():
+            raise io.UnsupportedOperation("File not open for reading")
+        return self.readall() if size is None or size < 0 else self._file.read(size)
+
+    def readall(self) -> bytes:
+        """Read to the end of the file."""
+        size = io.DEFAULT_BUFFER_SIZE if self._files.image.legacy else max(self._file.size, BLOCK)
+        return b"".join(iter(lambda: self.read(size), b""))
 
     def readinto(self, buffer: Any) -> int:
-        """Read into a buffer."""
+        """Read into a buffer, and return the number of bytes."""
         view = memoryview(buffer).cast("B")
-        data = self.read_at(len(view), self._position)
+        data = self.read(len(view))
         view[: len(data)] = data
-        self._position += len(data)
         return len(data)
 
-    def read_at(self, size: int, offset: int) -> bytes:
-        """Read at an offset, as `os.pread`."""
-        self._check()
-        if not self._read:
-            raise io.UnsupportedOperation("not readable")
-        self._files.at_once("read", self._path, offset=offset)
-        return bytes(self._inode.cached[offset : offset + size])
-
     def write(self, data: Any) -> int:
-        """Write where the file stands, or at its end."""
-        offset = len(self._inode.cached) if self._append else self._position
+        """Write once, and return the number of bytes, which is smaller than asked if the disk fills."""
+        if not self.writable():
+            raise io.UnsupportedOperation("File not open for writing")
         try:
-            written = self.write_at(bytes(data), offset)
+            return self._file.write(as_bytes(data))
         except OSError:
-            # What a buffer held when its program died is lost, and its finalizer has nobody to tell.  Only once: a program that goes on
-            # as a ghost must come to an end.
-            if self._died or self.alive:
+            # The buffer of a dead program is lost, and its finalizer cannot report that.  Only once: a ghost must come to an end.
+            if self._died or self._files.alive:
                 raise
             self._died = True
             return len(data)
-        self._position = offset + written
-        return written
-
-    def write_at(self, data: bytes, offset: int, *, durably: bool = False) -> int:
-        """Write at an offset, as `os.pwrite`, and sync what was written if that or how the file was opened asks for it.
-
-        Returns how many bytes were written: fewer if the disk is full then.
-        """
-        self._check()
-        if not self._write:
-            raise io.UnsupportedOperation("not writable")
-        files, inode = self._files, self._inode
-        if self._append:
-            offset = len(inode.cached)  # whatever is asked for; see pwrite(2)
-        data = data[: files.disk.at_once("append" if self._append else "write", self._path, data, offset, inode)]
-        offset += files.disk.astray
-        files.image.write_to(inode, offset, data)
-        inode.modified = files.machine.clock.wall()
-        if data and (durably or self._durably):
-            self._sync(partial(files.image.sync_part, inode, offset, len(data)))
-        return len(data)
-
-    def allocate(self, offset: int, size: int) -> None:
-        """As `os.posix_fallocate`."""
-        self._check()
-        if offset < 0 or size <= 0:
-            fail(errno.EINVAL, self.name)
-        files = self._files
-        if offset + size > len(self._inode.cached):
-            files.at_once("truncate", self._path, offset=offset + size, file=self._inode)
-        if files.image.fits(self._inode, offset, size, full=files.machine.disk_troubles.full) < size:
-            fail(errno.ENOSPC, self.name)
-        files.image.allocate(self._inode, offset, size)
 
     def truncate(self, size: int | None = None) -> int:
-        """Cut the file, or extend it with zeros."""
-        self._check()
-        size = self._position if size is None else size
-        self._files.at_once("truncate", self._path, offset=size, file=self._inode)
-        self._files.image.resize(self._inode, size)
+        """Cut the file at `size` or at the current offset, or extend it with zeros."""
+        if not self.writable():
+            raise io.UnsupportedOperation("File not open for writing")
+        size = self.tell() if size is None else size
+        self._file.truncate(size)
         return size
 
-    def sync(self, *, waits: bool = True) -> None:
-        """Make the content durable.  `waits` says whether that takes time."""
-        self._check()
-        self._sync(partial(self._files.image.sync, self._inode), waits=waits)
-
-    def _sync(self, sync: Callable[[], None], *, waits: bool = True) -> None:
-        files = self._files
-        if waits:
-            files.wait_for_disk()
-        try:
-            files.disk.at_once("fsync", self._path)
-        except OSError:
-            if self.alive:  # else nothing was asked of the disk
-                self._inode.pending.clear()
-            raise
-        if not files.disk.lies:
-            sync()
-
-    def status(self) -> os.stat_result:
-        """As `os.fstat`."""
-        return self._files.status(self._inode)
-
     def close(self) -> None:
-        """Close it; closing makes nothing durable."""
-        if not self.closed and hasattr(self, "_descriptor"):
-            self._files.open.pop(self._descriptor, None)
-            if self._files.flocks:
-                self._files.flocks.get(self.status().st_ino, {}).pop(self._descriptor, None)
+        """Close the file, and its descriptor if `closefd`."""
+        owned = self.closefd and not self.closed
         super().close()
-
-    def _check(self) -> None:
-        if self.closed:
-            raise ValueError("I/O operation on closed file")
+        if owned and (self._files.alive or self._descriptor in self._files.open):
+            self._files.close(self._descriptor)
 
 
-_FLAGS = {"r": os.O_RDONLY, "w": os.O_CREAT | os.O_TRUNC, "a": os.O_CREAT | os.O_APPEND, "x": os.O_CREAT | os.O_EXCL}
+def _flags(mode: str, letters: str) -> int | None:
+    """Return the flags of `os.open` for a mode, or None if the mode is invalid."""
+    kinds = [letter for letter in mode if letter in _FLAGS]
+    if len(kinds) != 1 or len(set(mode)) != len(mode) or set(mode) - set(letters) or ("b" in mode and "t" in mode):
+        return None
+    return _FLAGS[kinds[0]] | (os.O_RDWR if "+" in mode else os.O_RDONLY if kinds == ["r"] else os.O_WRONLY)
+
+
+def open_raw(machine: Machine, real: Real, file: Any, mode: str = "r", closefd: bool = True, opener: Opener | None = None) -> Any:
+    """Do what `io.FileIO` does, on the host's disk."""
+    flags = _flags(mode, "rwxab+")
+    if flags is None:
+        raise ValueError(f"invalid mode: {mode}")
+    if flags == os.O_RDONLY and is_real(machine, file):
+        return real(file, mode, closefd, opener)
+    return HostFile(machine, file, flags, closefd=closefd, opener=opener)
 
 
 def open_file(
@@ -353,35 +216,26 @@ def open_file(
     errors: str | None = None,
     newline: str | None = None,
     closefd: bool = True,
-    opener: Callable[[Any, int], int] | None = None,
+    opener: Opener | None = None,
 ) -> Any:
-    """As `open`, on the host's disk."""
-    kinds = [letter for letter in mode if letter in _FLAGS]
-    if len(kinds) != 1 or set(mode) - set("rwxabt+") or ("b" in mode and "t" in mode):
-        return real(file, mode)  # which says what is wrong
-    if kinds == ["r"] and "+" not in mode and is_code(file) and not machine.disk.exists(name_of(file)):
+    """Do what `open` does, on the host's disk."""
+    flags = _flags(mode, "rwxabt+")
+    if flags is None:
+        raise ValueError(f"invalid mode: {mode!r}")
+    if flags == os.O_RDONLY and is_real(machine, file):
         return real(file, mode, buffering, encoding, errors, newline, closefd, opener)
-    files = files_of(machine)
-    flags = _FLAGS[kinds[0]]
-    if "+" in mode:
-        flags |= os.O_RDWR
-    elif kinds[0] != "r":
-        flags |= os.O_WRONLY
-    if opener is not None:
-        file = opener(file, flags)
-    if isinstance(file, int):
-        if file not in files.open:
-            raise OSError(errno.EBADF, f"descriptor {file} is not a file of {machine.name}: a simulated host has no real descriptors")
-        raw = files.open[file]
-    else:
-        raw = HostFile(machine, file, flags)
-    raw.mode = mode.replace("t", "")
-    if "b" in mode and buffering == 0:
-        return raw
-    size = buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE
-    kind = io.BufferedRandom if "+" in mode else io.BufferedReader if kinds[0] == "r" else io.BufferedWriter
-    buffered = kind(raw, size)
-    if "b" in mode:
+    binary = "b" in mode
+    if binary and (encoding, errors, newline) != (None, None, None):
+        raise ValueError("binary mode doesn't take an encoding, errors or newline argument")
+    raw = HostFile(machine, file, flags, closefd=closefd, opener=opener)
+    if buffering == 0:
+        if binary:
+            return raw
+        raw.close()
+        raise ValueError("can't have unbuffered text I/O")
+    size = buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE if machine.disk.legacy else _BUFFER
+    buffered = (io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter)(raw, size)
+    if binary:
         return buffered
     text = io.TextIOWrapper(buffered, encoding or "utf-8", errors, newline, line_buffering=buffering == 1)
     text.mode = mode  # type: ignore[misc]  # as `open` does
@@ -389,11 +243,11 @@ def open_file(
 
 
 def temporary_folder(_machine: Machine) -> str:
-    """Where temporary files are; the standard library would look for it once per process, and write to find out."""
+    """Return the folder for temporary files.  The standard library would search for it once per process, and write to find out."""
     return f"/{TEMPORARY}"
 
 
 def temporary_names(machine: Machine) -> Iterator[str]:
-    """Names for temporary files."""
+    """Yield names for temporary files."""
     while True:
         yield f"{machine.entropy.getrandbits(40):010x}"

@@ -7,6 +7,7 @@ import fcntl
 import glob
 import io
 import logging
+import mmap
 import os
 import platform
 import random
@@ -15,6 +16,7 @@ import socket
 import sys
 import tempfile
 import uuid
+from abc import ABCMeta
 from collections.abc import Callable, Iterator
 from functools import wraps
 from types import ModuleType
@@ -24,7 +26,23 @@ from .. import finalizers
 from ..kernel.socket import SimSocket
 from ..trio_parts import SLEEPING
 from ..trio_sockets import MODULES, TrioSocket, make
-from . import escapes, files, host_signals, locks, logs, mutexes, names, polling, posix, randomness, refusals, running, times
+from . import (
+    escapes,
+    files,
+    foreign,
+    host_signals,
+    locks,
+    logs,
+    memory_maps,
+    mutexes,
+    names,
+    polling,
+    posix,
+    randomness,
+    refusals,
+    running,
+    times,
+)
 from .signals import Handlers
 
 if TYPE_CHECKING:
@@ -87,6 +105,24 @@ def _of_host_or_real(real: Callable[..., Any], simulated: Callable[..., Any]) ->
     return either
 
 
+def _class_of_host(real: type, simulated: Callable[..., Any], made: type) -> type:
+    """Return a stand-in for a class.  Calling it gives hosts an instance of `made`, and others a real one.  Its subclasses are real."""
+
+    class Dispatch(ABCMeta):  # so that a subclass may also derive from an abstract class
+        def __call__(cls, *args: Any, **kwargs: Any) -> Any:
+            return create(*args, **kwargs) if cls is stand_in else super().__call__(*args, **kwargs)
+
+        def __instancecheck__(cls, instance: object) -> bool:
+            return isinstance(instance, (real, made)) if cls is stand_in else super().__instancecheck__(instance)
+
+        def __subclasscheck__(cls, kind: type) -> bool:
+            return issubclass(kind, (real, made)) if cls is stand_in else super().__subclasscheck__(kind)
+
+    create = _of_host_or_real(real, simulated)
+    stand_in = Dispatch(real.__name__, (real,), {"__module__": real.__module__, "__doc__": real.__doc__})
+    return stand_in
+
+
 def _from_stdlib_socket(real: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(real)
     def either(sock: Any) -> Any:
@@ -109,12 +145,27 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *polling.DEFAULT_SELECTOR,
 )
 
+_OS = {
+    name: _of_host_or_real(getattr(os, name), simulated)
+    for name, simulated in (posix.FUNCTIONS | locks.OS_FUNCTIONS).items()
+    if hasattr(os, name)
+}
+
+_SUPPORTS = {
+    name: getattr(os, name) | {either for function, either in _OS.items() if getattr(os, function) in getattr(os, name)}
+    for name in ("supports_dir_fd", "supports_effective_ids", "supports_fd", "supports_follow_symlinks")
+}
+"""`shutil` and others look functions up in these sets of `os` before they pass an option."""
+
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     (socket, "socket", _Socket),
     *((socket, name, _of_host(getattr(socket, name), getattr(names, name))) for name in names.__all__),
     *((random, name, _of_host(getattr(random, name), _drawn_by_host(name))) for name in randomness.FUNCTIONS),
     *((module, "open", _of_host_or_real(open, files.open_file)) for module in (builtins, io)),
-    *((os, name, _of_host_or_real(getattr(os, name), simulated)) for name, simulated in posix.FUNCTIONS.items() if hasattr(os, name)),
+    (io, "FileIO", _class_of_host(io.FileIO, files.open_raw, files.HostFile)),
+    (mmap, "mmap", _class_of_host(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
+    *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
+    *foreign.REPLACED,
     *((module, name, _of_host(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
     *((fcntl, name, _of_host_or_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
     (os, "_exit", _of_host(os._exit, refusals.exit_now)),
@@ -172,7 +223,7 @@ _NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES)
 _BY_IDENTITY = {
     id(getattr(module, name)): (getattr(module, name), replacement)
     for module, name, replacement in _REPLACED
-    if not isinstance(module, type) and not isinstance(getattr(module, name), type)
+    if not isinstance(module, type) and (module in (io, mmap) or not isinstance(getattr(module, name), type))
 }
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that have bound `open` to a name of theirs."""
@@ -195,6 +246,7 @@ def rebind_imported_names() -> None:
         names = getattr(sys.modules[name], "__dict__", None)
         if type(names) is dict:
             dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
+            foreign.guard_all(list(names.values()))
             for key, value in list(names.items()):
                 found = _BY_IDENTITY.get(id(value))
                 if found is not None and found[0] is value:

@@ -30,8 +30,9 @@ __all__ = ["DATETIME", "NATIVES", "Dates", "Zone", "rebind", "wall_clock"]
 Real: TypeAlias = Callable[..., Any]
 
 _NANO = 1_000_000_000
-_WALL = (time.CLOCK_REALTIME, getattr(time, "CLOCK_TAI", 11))
-"""Clocks that tell the date.  Nobody has told the kernel of leap seconds, so both say the same."""
+_WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))
+"""Clocks that tell the date.  Linux's are CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which knows no leap seconds here."""
+_PROCESSOR = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
 
 
 def _wall(machine: Machine, _real: Real) -> float:
@@ -39,7 +40,7 @@ def _wall(machine: Machine, _real: Real) -> float:
 
 
 def _wall_ns(machine: Machine, _real: Real) -> int:
-    return round(machine.clock.wall() * _NANO)
+    return machine.clock.nanoseconds("wall", machine.clock.wall())
 
 
 def _monotonic(machine: Machine, _real: Real) -> float:
@@ -47,7 +48,15 @@ def _monotonic(machine: Machine, _real: Real) -> float:
 
 
 def _monotonic_ns(machine: Machine, _real: Real) -> int:
-    return round(machine.clock.monotonic() * _NANO)
+    return machine.clock.nanoseconds("monotonic", machine.clock.monotonic())
+
+
+def _processor(machine: Machine, _real: Real) -> float:
+    return machine.clock.processor()
+
+
+def _processor_ns(machine: Machine, _real: Real) -> int:
+    return machine.clock.nanoseconds("processor", machine.clock.processor())
 
 
 def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
@@ -58,11 +67,11 @@ def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
 
 
 def _clock_gettime(machine: Machine, real: Real, clock: int) -> float:
-    return machine.clock.wall() if clock in _WALL else machine.clock.other(real, clock)
+    return machine.clock.wall() if clock in _WALL else machine.clock.other(real, clock, processor=clock in _PROCESSOR)
 
 
 def _clock_gettime_ns(machine: Machine, real: Real, clock: int) -> int:
-    return round(machine.clock.wall() * _NANO) if clock in _WALL else int(machine.clock.other(real, clock, _NANO))
+    return _wall_ns(machine, real) if clock in _WALL else int(machine.clock.other(real, clock, _NANO, processor=clock in _PROCESSOR))
 
 
 def _time_tuple(machine: Machine, real: Real, seconds: float | None = None) -> Any:
@@ -161,11 +170,13 @@ def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Da
 
 NATIVES = (
     *wall_clock(),
-    *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter, time.process_time, time.thread_time)),
-    *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns, time.process_time_ns, time.thread_time_ns)),
+    *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter)),
+    *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns)),
+    *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
+    *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
 )
-"""What is replaced.  Processor time passes as virtual time does: a program takes none of either."""
+"""The replaced functions."""
 
 
 class Zone:

@@ -6,6 +6,7 @@ socket call would stop the whole simulation, so that is an error which says so; 
 
 from __future__ import annotations
 
+import io
 import os
 import socket as stdlib
 import struct
@@ -31,7 +32,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias
 
 from trio.lowlevel import cancel_shielded_checkpoint, checkpoint
 
-from ..interpose import threads
+from ..interpose import running, threads
 from .address import ANYWHERE, Endpoint, parse, shown
 from .options import POLLRDHUP, Options
 from .ports import conflict, covers
@@ -48,13 +49,19 @@ Bytes: TypeAlias = bytes | bytearray | memoryview
 
 LARGEST_DATAGRAM = 65_507
 _PEEK, _TRUNC, _AT_ONCE = int(stdlib.MSG_PEEK), int(stdlib.MSG_TRUNC), int(stdlib.MSG_DONTWAIT)
+_ALL = int(stdlib.MSG_WAITALL)
 _SHUT_READ, _SHUT_WRITE = (stdlib.SHUT_RD, stdlib.SHUT_RDWR), (stdlib.SHUT_WR, stdlib.SHUT_RDWR)
 
 
 class SimSocket:
-    """One socket of one incarnation of a host's program."""
+    """One socket of one incarnation of a host's program.  The kernel refers to `core`, and the program to the result of `hand_over`."""
+
+    _files = 0
+    """How many objects from `makefile` are open.  They keep the connection open after `close`."""
+    _closing = False
 
     def __init__(self, machine: Machine, family: int, type: int, proto: int, *, connection: Connection | None = None) -> None:  # noqa: A002
+        self.core = self
         self._machine = machine
         self._handle: SimHost | None = machine.handle
         self._stack = machine.kernel()
@@ -64,7 +71,7 @@ class SimSocket:
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
         self.options = Options(self.family, self.type, proto)
-        self._timeout: float | None = None
+        self._timeout = stdlib.getdefaulttimeout()
         self._chosen = True
         """Whether the program has chosen the port."""
         self._listener: Listener | None = None
@@ -80,6 +87,14 @@ class SimSocket:
         if connection is not None:
             self.bound, self.peer = connection.local, connection.remote
             connection.socket = self
+
+    def hand_over(self) -> SimSocket:
+        """Return the object that the program gets.  It shares this one's state, and closes the socket when it is dropped."""
+        if self._machine.disk.legacy:
+            return self
+        owned = object.__new__(_Owned)
+        owned.__dict__ = vars(self)
+        return owned
 
     # -- who and where ----------------------------------------------------------------------------
 
@@ -155,10 +170,10 @@ class SimSocket:
             self._raise(EINVAL)
         where, port = self._endpoint(address)
         self._stack.local_address(where)
-        self.bound = where, self._stack.claim(self, where, port)
+        self.bound = where, self._stack.claim(self.core, where, port)
         self._chosen = True
         if self.type == stdlib.SOCK_DGRAM:
-            self._stack.datagrams.setdefault(self.bound[1], []).append(self)
+            self._stack.datagrams.setdefault(self.bound[1], []).append(self.core)
 
     def listen(self, backlog: int = 128) -> None:
         """Accept connections from now on."""
@@ -169,9 +184,9 @@ class SimSocket:
             self._raise(EINVAL)
         address, port = self._bound()
         if self._listener is None:
-            if any(other.listening and conflict(self, other, address, port) for other in self._stack.sockets.values()):
+            if any(other.listening and conflict(self.core, other, address, port) for other in self._stack.sockets.values()):
                 self._raise(EADDRINUSE)
-            self._listener = Listener(self, address, backlog, v6_only=self.options.v6_only)
+            self._listener = Listener(self.core, address, backlog, v6_only=self.options.v6_only)
             self._stack.listen(self._listener, port)
         self._listener.backlog = max(backlog, 0)
 
@@ -186,7 +201,7 @@ class SimSocket:
         accepted = SimSocket(self._machine, self.family, self.type, self.proto, connection=connection)
         accepted.options.update(self.options)
         accepted.options.apply(connection)
-        return accepted, shown(connection.remote, self.family)
+        return accepted.hand_over(), shown(connection.remote, self.family)
 
     def connect(self, address: tuple[Any, ...]) -> None:
         """Begin to connect; for datagrams, name whom to talk to."""
@@ -203,7 +218,7 @@ class SimSocket:
             self._raise(EISCONN)
         local = self._stack.source_endpoint(self._bound(), remote[0])
         self.bound, self.peer = local, remote
-        self._connection = self._stack.connect(self, local, remote)
+        self._connection = self._stack.connect(self.core, local, remote)
         self.options.apply(self._connection)
         self._called_twice = 0
         if self.getblocking():
@@ -251,7 +266,8 @@ class SimSocket:
 
     def close(self) -> None:
         """Close the socket; an operation that waits on it ends with ClosedResourceError."""
-        if self._descriptor == -1:
+        self._closing = True
+        if self._descriptor == -1 or (self._files and not self.fenced):
             return
         self._stack.sockets.pop(self._descriptor, None)
         if not self.fenced:
@@ -264,7 +280,7 @@ class SimSocket:
         if self._listener is not None and self.bound is not None:
             self._stack.unlisten(self._listener, self.bound[1])
         if self.type == stdlib.SOCK_DGRAM and self.bound is not None:
-            self._stack.datagrams[self.bound[1]].remove(self)
+            self._stack.datagrams[self.bound[1]].remove(self.core)
         if self._connection is not None:
             if self.options.resets:
                 self._connection.abort()
@@ -277,6 +293,27 @@ class SimSocket:
     def dup(self) -> SimSocket:
         """Not for simulated sockets."""
         raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system, so it cannot be duplicated")
+
+    def makefile(self, mode: str = "r", buffering: int | None = None, **options: Any) -> Any:
+        """Return a file object over the socket, as `socket.socket.makefile` does."""
+        if not set(mode) <= set("rwb"):
+            raise ValueError(f"invalid mode {mode!r} (only r, w, b allowed)")
+        raw = stdlib.SocketIO(self, "rw" if "r" in mode and "w" in mode else "w" if "w" in mode else "r")  # type: ignore[arg-type]
+        self._files += 1
+        if buffering == 0:
+            if "b" not in mode:
+                raise ValueError("unbuffered streams must be binary")
+            return raw
+        size = buffering if buffering is not None and buffering > 0 else io.DEFAULT_BUFFER_SIZE
+        buffered: Any = io.BufferedWriter if raw.writable() else io.BufferedReader
+        buffered = io.BufferedRWPair(raw, raw, size) if raw.readable() and raw.writable() else buffered(raw, size)
+        return buffered if "b" in mode else io.TextIOWrapper(buffered, **{**options, "encoding": options.get("encoding") or "utf-8"})
+
+    def _decref_socketios(self) -> None:
+        """Note that an object from `makefile` was closed.  `socket.SocketIO` calls this by name."""
+        self._files = max(self._files - 1, 0)
+        if self._closing:
+            self.close()
 
     def __enter__(self) -> Self:
         return self
@@ -322,6 +359,23 @@ class SimSocket:
         if self.type != stdlib.SOCK_STREAM:
             self.send(data, flags)
 
+    def sendfile(self, file: Any, offset: int = 0, count: int | None = None) -> int:
+        """Send a binary file from `offset` on, and return the number of bytes.  The file's position follows what was sent."""
+        if "b" not in getattr(file, "mode", "b") or self.type != stdlib.SOCK_STREAM or self._timeout == 0.0:
+            raise ValueError("sendfile needs a file in binary mode and a blocking stream socket")
+        if count is not None and count <= 0:
+            raise ValueError(f"count must be a positive integer (got {count!r})")
+        file.seek(offset)
+        sent = 0
+        try:
+            while data := file.read(io.DEFAULT_BUFFER_SIZE if count is None else min(count - sent, io.DEFAULT_BUFFER_SIZE)):
+                while data:
+                    done = self.send(data)
+                    sent, data = sent + done, data[done:]
+        finally:
+            file.seek(offset + sent)
+        return sent
+
     def sendto(self, data: Bytes, *rest: Any) -> int:
         """Send a datagram to an address; the flags may come between."""
         if self.type == stdlib.SOCK_STREAM:
@@ -351,7 +405,20 @@ class SimSocket:
             return self.recvfrom(size, flags)[0]
         while (data := self.receive_now(size, flags)) is None:
             self._wait(lambda: self.readable, flags)
+        if flags & _ALL and self._timeout is None and not flags & (_PEEK | _AT_ONCE):
+            data = self._receive_rest(data, size)
         return bytes(len(data)) if flags & _TRUNC else data
+
+    def _receive_rest(self, data: bytes, size: int) -> bytes:
+        """Go on receiving until there are `size` bytes, for `MSG_WAITALL`.  The end of the stream or an error stops it early."""
+        connection = self._connected()
+        while data and len(data) < size:
+            if not self.readable:
+                self._wait(lambda: self.readable)
+            if not connection.buffer:
+                break
+            data += self.receive_now(size - len(data)) or b""
+        return data
 
     def receive_now(self, size: int, flags: int = 0) -> bytes | None:
         """What has arrived on a connection, at most `size` bytes; none at the end, None if nothing has."""
@@ -565,3 +632,12 @@ class SimSocket:
     @staticmethod
     def _raise(error: int) -> NoReturn:
         raise OSError(error, os.strerror(error))
+
+
+class _Owned(SimSocket):
+    """A program's reference to a socket."""
+
+    def __del__(self) -> None:
+        # Only in the host's own slice: a collection from outside happens at a moment that no schedule names.
+        if self._descriptor != -1 and not self.fenced and running.machine() is self._machine:
+            self.close()

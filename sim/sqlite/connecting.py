@@ -6,10 +6,10 @@ from typing import Any
 
 import apsw
 
+from ..fs.process import files_of
 from ..interpose import running
-from ..interpose.files import files_of, name_of
 from .shared_memory import SharedMemory, give
-from .vfs import NAME, register
+from .vfs import NAME, full_name, register
 
 __all__ = ["connect"]
 
@@ -25,5 +25,5 @@ def connect(path: str, **options: Any) -> apsw.Connection:
     register()
     connection = apsw.Connection(path, vfs=NAME, **options)
     memories = files_of(machine).memories
-    give(connection, memories.setdefault(name_of(path), SharedMemory()))
+    give(connection, memories.setdefault(full_name(machine, path), SharedMemory()))
     return connection

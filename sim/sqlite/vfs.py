@@ -16,13 +16,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import apsw
 
 from ..disk import SECTOR
+from ..fs.nodes import Directory
+from ..fs.process import files_of
 from ..interpose import running, threads
-from ..interpose.files import HostFile, files_of, name_of, temporary_folder
+from ..interpose.files import name_of, temporary_folder
+from ..interpose.posix import remove
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["NAME", "Locks", "SimFile", "register"]
+__all__ = ["NAME", "Locks", "SimFile", "full_name", "register"]
 
 NAME = "killpoint"
 """What the VFS is called, in `apsw.Connection(path, vfs=...)`."""
@@ -82,11 +85,15 @@ class SimFile:
 
     def __init__(self, machine: Machine, path: str, flags: int) -> None:
         self.machine = machine
-        self.name = name_of(path)
-        files = files_of(machine)
+        self.name = full_name(machine, path)
+        files = self._files = files_of(machine)
         access = os.O_RDWR if flags & apsw.SQLITE_OPEN_READWRITE else os.O_RDONLY
         created = os.O_CREAT if flags & apsw.SQLITE_OPEN_CREATE else 0
-        self._file = HostFile(machine, path, access | created)
+        self._descriptor = files.open_path(path, access | created, 0o644)
+        self._file = files.open[self._descriptor]
+        if isinstance(self._file.node, Directory):
+            files.close(self._descriptor)
+            raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), path)
         # Of a journal that may be new, whoever made it: an earlier process may have been killed before it synced the name.
         self._sync_directory = bool(created and flags & _NEW_JOURNALS)
         self._delete = bool(flags & apsw.SQLITE_OPEN_DELETEONCLOSE)
@@ -110,7 +117,7 @@ class SimFile:
 
     def xFileSize(self) -> int:  # noqa: N802
         """Bytes."""
-        return self._file.status().st_size
+        return self._file.size
 
     def xLock(self, level: int) -> None:  # noqa: N802
         """Take a lock.
@@ -144,7 +151,7 @@ class SimFile:
     def xClose(self) -> None:  # noqa: N802
         """Close it."""
         self._locks.release(self, _NONE)
-        self._file.close()
+        self._files.close(self._descriptor)
         if self._delete:
             self._unless_dead(lambda: _delete(self.machine, self.name))
 
@@ -168,33 +175,34 @@ class SimFile:
             apsw.FullError: no space is left.
             apsw.IOError: the disk fails.
         """
-        if not self._file.alive:
+        if not self._files.alive:
             return None
         try:
             return operation()
         except OSError as error:
-            if not self._file.alive:
+            if not self._files.alive:
                 return None
             if error.errno == errno.ENOSPC:
                 raise apsw.FullError(str(error)) from error
             raise apsw.IOError(str(error)) from error
 
 
+def full_name(machine: Machine, path: str) -> str:
+    """Return the path from the root that a path leads to, without a leading slash."""
+    try:
+        return files_of(machine).locate(path, follow=True).path
+    except OSError:  # opening it fails, too
+        return name_of(path)
+
+
 def sync_directory(machine: Machine, name: str) -> None:
     """Make the names beside a file durable."""
     files = files_of(machine)
-    folder = name.rpartition("/")[0]
-    files.at_once("fsync_directory", folder)
-    if not files.handle.disk.lies:
-        files.image.fsync_directory(folder)
+    files.sync_directory(files.locate(f"/{name}").parent)
 
 
 def _delete(machine: Machine, name: str) -> None:
-    files = files_of(machine)
-    if not files.image.exists(name):
-        raise OSError(errno.ENOENT, os.strerror(errno.ENOENT), name)
-    files.at_once("remove", name)
-    files.image.remove(name)
+    remove(machine, os.remove, f"/{name}")
 
 
 class SimVFS(apsw.VFS):
@@ -220,7 +228,7 @@ class SimVFS(apsw.VFS):
     def xAccess(self, path: str, _flags: int) -> bool:  # noqa: N802
         """True if there is such a file."""
         machine = running.machine()
-        return machine is not None and machine.alive and machine.disk.exists(name_of(path))
+        return machine is not None and machine.alive and machine.disk.exists(full_name(machine, path))
 
     def xDelete(self, path: str, sync: bool) -> None:  # noqa: N802
         """Remove a file, and make that durable if SQLite wants it."""
@@ -228,16 +236,18 @@ class SimVFS(apsw.VFS):
         if machine is None or not machine.alive:
             return  # somebody frees what a dead program had open
         try:
-            _delete(machine, name_of(path))
+            name = full_name(machine, path)
+            _delete(machine, name)
             if sync:
-                sync_directory(machine, name_of(path))
+                sync_directory(machine, name)
         except OSError as error:
             if machine.alive:
                 raise apsw.IOError(str(error)) from error
 
     def xFullPathname(self, path: str) -> str:  # noqa: N802
-        """Below the root."""
-        return f"/{name_of(path)}"
+        """Return the absolute path, without symbolic links."""
+        machine = running.machine()
+        return f"/{name_of(path) if machine is None else full_name(machine, path)}"
 
     def xRandomness(self, size: int) -> bytes:  # noqa: N802
         """The host's own."""

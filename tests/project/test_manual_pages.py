@@ -1,4 +1,4 @@
-"""The examples of the pages on pytest, nemeses and key compromise work when they are pasted into an empty folder."""
+"""The examples of the pages on pytest, nemeses, key compromise and the file system work when they are pasted into an empty folder."""
 
 import os
 import re
@@ -47,6 +47,16 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
     fixed = shell("pytest --killpoint-seed=1 --killpoint-examples=60")
     assert fixed.returncode == 0, fixed.stdout
     assert "unknown" not in fixed.stdout
+
+
+def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell):
+    page = "docs/file-system.md"
+    paste(page)
+    for session, code in zip(blocks(page, "console")[0].split("$ ")[1:], (1, 0), strict=True):
+        command, *shown = session.splitlines()
+        done = shell(command)
+        assert done.returncode == code
+        assert [line for line in shown if line != "..." and line not in done.stdout] == []
 
 
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):

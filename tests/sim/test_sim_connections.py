@@ -204,8 +204,8 @@ def test_connecting_fails_after_127_seconds_whichever_way_is_cut(link):
         host.observe(error=await attempt(connected), took=round(trio.current_time() - before))
 
     async def server(host):
-        await listening()
-        await trio.sleep_forever()
+        with await listening():
+            await trio.sleep_forever()
 
     with open_world(server, client) as world:
         world.network.cut([link])

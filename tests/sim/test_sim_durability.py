@@ -93,8 +93,10 @@ def test_syncing_everything_makes_names_durable_in_every_directory():
 
 def test_syncing_one_directory_makes_no_names_in_another_durable():
     def write():
+        os.mkdir("/a")
+        os.mkdir("/b")
+        sync_directory("/")
         for folder in ("/a", "/b"):
-            os.mkdir(folder)
             with open(f"{folder}/x", "w") as file:
                 file.write("x")
                 file.flush()
@@ -122,7 +124,7 @@ def outcome(act):
 
 
 def test_on_a_full_disk_only_what_needs_space_fails():
-    """The same calls in the same order on an ext4 that is full give the same, but that it goes on to the end of a last block."""
+    """The same calls in the same order on an ext4 that is full give the same, except for where the short write ends."""
     found = {}
 
     async def program(_host):
@@ -154,7 +156,8 @@ def test_on_a_full_disk_only_what_needs_space_fails():
         DiskFull(target="n1", duration=1.0).strike(world)
         world.advance(1.0)
     full = {"hole", "allocated", "written", "folder"}
-    assert found == {**dict.fromkeys(found), **dict.fromkeys(full, "ENOSPC"), "reserved": 12000, "beyond": 6000}
+    assert 6000 < found.pop("beyond") < 12000, "the disk fills during this write"
+    assert found == {**dict.fromkeys(found), **dict.fromkeys(full, "ENOSPC"), "reserved": 12000}
 
 
 def test_holes_are_found_and_take_no_space():

@@ -1,8 +1,10 @@
 """What reaches the real world although everything was done to prevent it is an error at its line, or is counted."""
 
+import ctypes
 import fcntl
 import importlib
 import os
+import posix
 import sqlite3
 import sys
 
@@ -17,7 +19,12 @@ from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
-CREATES = sys.modules["_io"].FileIO  # C code that no function of ours stands in front of
+LIBC = ctypes.CDLL(None)
+MAKES_DIRECTORY = LIBC.mkdir
+
+
+def creates(*arguments):
+    return sys.modules["_io"].FileIO(*arguments)  # C code that no function of ours stands in front of
 
 
 def play(act, *, seconds=1.0):
@@ -35,10 +42,12 @@ def play(act, *, seconds=1.0):
 
 ESCAPES = {
     "sqlite3.connect": lambda folder: sqlite3.connect(folder / "x.db").close(),
-    "open": lambda folder: CREATES(str(folder / "x"), "w").close(),
-    "os.link": lambda folder: os.link("/proc/self/exe", folder / "x"),
-    "os.symlink": lambda folder: os.symlink("nothing", folder / "x"),
-    "os.chdir": os.chdir,
+    "open": lambda folder: creates(str(folder / "x"), "w").close(),
+    "os.link": lambda folder: posix.link("/proc/self/exe", folder / "x"),
+    "os.symlink": lambda folder: posix.symlink("nothing", folder / "x"),
+    "os.chdir": lambda folder: sys.modules["posix"].chdir(str(folder)),
+    "ctypes: symlink": lambda folder: ctypes.CDLL(None).symlink(b"nothing", bytes(folder / "x")),
+    "ctypes: mkdir": lambda folder: MAKES_DIRECTORY(bytes(folder / "x"), 0o755),
     "os.putenv": lambda folder: os.putenv("KILLPOINT_TEST", "x"),
     "fcntl.flock": lambda folder: fcntl.flock(0, fcntl.LOCK_UN),
 }
@@ -74,7 +83,8 @@ def test_with_a_warning_it_happens_and_is_told_of_once_per_place(tmp_path, monke
     [
         lambda: sqlite3.connect(":memory:").close(),
         lambda: importlib.import_module("wave"),
-        lambda: CREATES(__file__).close(),
+        lambda: creates(__file__).close(),
+        lambda: ctypes.CDLL(None).rename and LIBC.strlen(b"abc"),
         lambda: os.listdir(os.path.dirname(os.__file__)),
     ],
 )

@@ -20,6 +20,7 @@ from ....real.service.life import live, locked
 from ....real.service.links import Cluster
 from ....sim.host import Host, Program
 from ...transparency import transparency_log
+from ...wal.ordinary import make_directory
 from ...wal.segment import FIRST_FRAME, VERSION, Header
 from ..damaged import DamagedNode
 from ..keys import KeyRing
@@ -48,7 +49,7 @@ def run(options: Namespace) -> int:
         _detach(node, folder, options)
         return GOOD
     with locked(folder / LOCK):
-        (folder / DATA).mkdir(exist_ok=True)
+        make_directory(folder / DATA)
         _refuse_newer(folder / DATA)
         stopped = trio.run(_serve, node, folder, options)
     return INTERRUPTED if stopped is signal.SIGINT else GOOD

@@ -1,0 +1,153 @@
+"""Find out whether a failure that involves a power loss also occurs under the `ext4` persistence model.
+
+The schedule runs again under `ext4`, once for each combination of the disk states that its power losses can leave there.  The `keep` of the
+schedule is not reused, because it counts the units of another model.  The answer is "no" only if every combination was run to a verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Literal
+
+import msgspec
+
+from ..properties.history import Incident
+from ..properties.verdict import Status
+from ..report.wording import clean, counted
+from ..sim.authors import AuthorError
+from ..sim.debugging import ignoring_breakpoints
+from ..sim.disk_states import crash_states
+from ..sim.faults import DiskLoss, DiskSwap
+from ..sim.fs.models import EXT4
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
+from ..sim.session import Session
+
+if TYPE_CHECKING:
+    from ..sim.machine import Machine
+
+__all__ = ["Ext4Check", "check_on_ext4", "ext4_lines"]
+
+RUNS = 300
+"""The most runs of one check, and the most states that are enumerated for one power loss."""
+
+SAMPLES = 8
+"""Pseudo-random states for a power loss that has more."""
+
+_REPLACING = (DiskLoss.kind(), DiskSwap.kind())
+"""Faults that cut the power only in order to throw the disk away."""
+
+_Moment = tuple[str, float, int]
+"""A host, the virtual time, and the number of events so far."""
+
+
+class Ext4Check(msgspec.Struct, frozen=True):
+    """Whether a failure occurs under `ext4`, after `runs` runs.  `detail` is why that is unknown, or the reason of a different failure."""
+
+    occurs: Literal["yes", "no", "unknown"]
+    runs: int = 0
+    detail: str = ""
+
+
+def ext4_lines(check: Ext4Check | None) -> list[str]:
+    """Return the line that reports a check, or no line if there was nothing to check."""
+    if check is None:
+        return []
+    if check.occurs == "yes":
+        return [f"Also fails under ext4, in another way: {clean(check.detail, 300)}" if check.detail else "Also occurs under ext4."]
+    if check.occurs == "no":
+        tried = "the only disk state that it allows was" if check.runs == 1 else f"all {check.runs} disk states that it allows were"
+        return [f"Does not occur under ext4 at this point: {tried} tried.  Other points were not."]
+    return [f"Unknown whether it occurs under ext4: {clean(check.detail, 300)}."]
+
+
+def check_on_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> Ext4Check | None:
+    """Check a failing run under `ext4`.  Return None if no power loss is involved.
+
+    `stop` is asked before each run, and makes the answer unknown.  Cost: up to `RUNS` runs.
+    """
+    replaced = {(host, strike.time) for strike in record.strikes if strike.fault in _REPLACING for host in strike.hosts}
+    incidents = (event for event in record.history if isinstance(event, Incident) and event.kind == "power-loss")
+    if record.failure is None or all((event.host, event.time) in replaced for event in incidents):
+        return None
+    if record.schedule.persistence == EXT4:
+        return Ext4Check("yes")
+    search = _Search(scenario)
+    try:
+        with ignoring_breakpoints():
+            return search.compare(record, stop)
+    except AuthorError as error:
+        return Ext4Check("unknown", search.runs, f"a run ended with an error ({error})")
+
+
+class _Search:
+    """A depth-first search over the disk states of successive power losses."""
+
+    def __init__(self, scenario: type[Scenario]) -> None:
+        self.runs = 0
+        self._scenario = scenario
+        self._untried: list[list[str]] = []
+        """For each power loss of the current run, the `keep` of this run and those that are still to come."""
+        self._losses: list[_Moment] = []
+        self._unsynced: dict[tuple[_Moment, int, int], bool] = {}
+        self._gap = ""
+
+    def compare(self, record: Record, stop: Callable[[], bool]) -> Ext4Check:
+        """Run the schedule as it is, and then under `ext4` until it fails or no state is left."""
+        assert record.failure is not None
+        again = self._run(record.schedule).failure
+        if again is None or again.signature != record.failure.signature or not self._losses:
+            return Ext4Check("unknown", 0, "the failure did not occur in a second run")
+        first = self._losses[0]
+        while self.runs < RUNS and not stop():
+            self.runs += 1
+            other = self._run(record.schedule.replace(persistence=EXT4))
+            if other.failure is not None:
+                same = other.failure.signature == record.failure.signature
+                return Ext4Check("yes", self.runs, "" if same else f"{other.failure.name}: {other.failure.reason}")
+            if self._losses[:1] != [first]:
+                return Ext4Check("unknown", self.runs, "there the run takes another course before the power loss")
+            if other.status is not Status.VALID:
+                self._gap = self._gap or "a property is undecided after one of its disk states"
+            while self._untried and len(self._untried[-1]) == 1:
+                self._untried.pop()
+            if not self._untried:
+                return Ext4Check("unknown" if self._gap else "no", self.runs, self._gap)
+            del self._untried[-1][0]
+        return Ext4Check("unknown", self.runs, f"the check stopped after {counted(self.runs, 'disk state')} without a failure")
+
+    def _run(self, schedule: Schedule) -> Record:
+        session = Session.under(schedule, self._scenario)
+        world, self._losses = session.world, []
+        has_unsynced = world.has_unsynced
+
+        def choose_keep(machine: Machine, keep: str) -> str:
+            if world.striking is not None and world.striking.kind() in _REPLACING:
+                return keep
+            self._losses.append((machine.name, world.now, world.index))
+            return self._choose(machine) if schedule.persistence == EXT4 else keep
+
+        def had_unsynced(machine: Machine) -> bool:
+            # ext4 has less that is unsynced.  A fault that waits for that must still strike where it did.
+            key = (machine.name, world.now, world.index), machine.disk_operations, machine.sends
+            if schedule.persistence != EXT4:
+                self._unsynced[key] = has_unsynced(machine)
+            return self._unsynced[key] if key in self._unsynced else has_unsynced(machine)
+
+        world.choose_keep, world.has_unsynced = choose_keep, had_unsynced  # type: ignore[method-assign]
+        try:
+            with world.drive:
+                for action in schedule.actions:
+                    session.apply(action)
+            return session.finish()
+        finally:
+            session.close()
+
+    def _choose(self, machine: Machine) -> str:
+        if len(self._losses) > len(self._untried):
+            states = crash_states(machine.disk, RUNS, SAMPLES)
+            self._untried.append(list(states.keeps.values()))
+            if not states.complete:
+                self._gap = f"it allows more than {RUNS} disk states at a power loss, and a sample of them did not fail"
+        return self._untried[len(self._losses) - 1][0]

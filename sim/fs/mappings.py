@@ -1,0 +1,79 @@
+"""Keep the memory of a shared `mmap` equal to its file.
+
+The memory is private to the simulating process, so that a crash sweep can fork it.  Writes to the file are copied into it at once.  Stores
+into it are found by comparing it with the file, which the file system does before each disk operation and when the process ends.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import weakref
+from collections.abc import Iterator
+from mmap import mmap
+
+from .nodes import SECTOR, Inode
+
+__all__ = ["Mapping"]
+
+
+class _Buffer(ctypes.Structure):
+    """`Py_buffer`, with room for the fields that are not read."""
+
+    _fields_ = (("address", ctypes.c_void_p), ("rest", ctypes.c_void_p * 16))
+
+
+_get_buffer = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int)(("PyObject_GetBuffer", ctypes.pythonapi))
+_release_buffer = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyBuffer_Release", ctypes.pythonapi))
+_protect = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)(("mprotect", ctypes.pythonapi))
+_READ_AND_WRITE = 3
+
+
+def _address(memory: mmap) -> int:
+    buffer = _Buffer()
+    _get_buffer(memory, ctypes.addressof(buffer), 0)
+    address: int = buffer.address
+    _release_buffer(ctypes.addressof(buffer))
+    return address
+
+
+class Mapping:
+    """The tie between anonymous memory and the part of a file that begins at `offset`.  It does not keep the memory alive."""
+
+    def __init__(self, memory: mmap, inode: Inode, offset: int, *, writable: bool) -> None:
+        self.inode = inode
+        self.offset = offset
+        self.writable = writable
+        self.memory = weakref.ref(memory)
+        # Python goes on refusing the program's stores into a read-only map, but `refresh` has to write there.
+        if not writable and _protect(_address(memory), len(memory), _READ_AND_WRITE):
+            raise MemoryError("mprotect failed for the memory of a simulated mmap")
+        self.refresh(offset, offset + len(memory))
+
+    def refresh(self, start: int, end: int) -> None:
+        """Copy the file's bytes from `start` to `end` into the memory.  Bytes beyond the end of the file are zeros."""
+        memory = self.memory()
+        if memory is not None and not memory.closed:
+            start, end = max(start, self.offset), min(end, self.offset + len(memory))
+            if start < end:
+                data = bytes(self.inode.cached[start:end]).ljust(end - start, b"\0")
+                ctypes.memmove(_address(memory) + start - self.offset, data, len(data))
+
+    def stores(self, memory: mmap | None = None) -> list[tuple[int, bytes]]:
+        """Return the offset and the new bytes for each sector in which the memory differs from the file.  Cost: linear in the size."""
+        memory = self.memory() if memory is None else memory
+        if memory is None or memory.closed or not self.writable:
+            return []
+        with memoryview(memory) as view:
+            return list(self._differences(view, 0, min(len(view), len(self.inode.cached) - self.offset)))
+
+    def _differences(self, view: memoryview, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+        cached = self.inode.cached
+        if start >= end or cached.startswith(view[start:end], self.offset + start):
+            return
+        if end - start > SECTOR:
+            middle = start + max((end - start) // 2 // SECTOR, 1) * SECTOR
+            yield from self._differences(view, start, middle)
+            yield from self._differences(view, middle, end)
+            return
+        changed = [place for place in range(start, end) if view[place] != cached[self.offset + place]]
+        yield self.offset + changed[0], bytes(view[changed[0] : changed[-1] + 1])

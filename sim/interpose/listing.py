@@ -1,0 +1,123 @@
+"""`os.listdir` and `os.scandir` on a host's disk.  The order of the names depends on the seed."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Self
+
+from ..fs.nodes import Directory, Inode, Node, Symlink
+from ..fs.paths import fail
+from ..fs.process import HostFiles, files_of
+from .files import is_real
+from .metadata import status
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["FUNCTIONS"]
+
+Real = Callable[..., Any]
+
+
+def _read(files: HostFiles, path: Any) -> tuple[Directory, list[str]]:
+    node = (files.open.get(path) or fail(errno.EBADF)).node if isinstance(path, int) else files.find(path)[0]
+    if not isinstance(node, Directory):
+        fail(errno.ENOTDIR, path)
+    return node, files.read_directory(node)
+
+
+def _argument(path: Any) -> Any:
+    return "." if path is None else path if isinstance(path, int) else os.fspath(path)
+
+
+def _listdir(machine: Machine, real: Real, path: Any = None) -> list[Any]:
+    if is_real(machine, path):
+        return sorted(real(path))
+    path = _argument(path)
+    names = _read(files_of(machine), path)[1]
+    return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
+
+
+class _Entry:
+    """An `os.DirEntry`.  Its kind is that at the time of the listing; `stat` looks the path up when it is first called."""
+
+    def __init__(self, files: HostFiles, folder: Any, name: str, node: Node | None) -> None:
+        self.name = os.fsencode(name) if isinstance(folder, bytes) else name
+        self.path = name if isinstance(folder, int) else os.path.join(folder, self.name)  # noqa: PTH118  # as os.scandir does
+        self._files = files
+        self._dir_fd = folder if isinstance(folder, int) else None
+        self._node = node
+        self._found: dict[bool, tuple[Node, os.stat_result]] = {}
+
+    def _look_up(self, follow: bool) -> tuple[Node, os.stat_result]:
+        follow = follow and self.is_symlink()
+        if follow not in self._found:
+            node = self._files.find(self.path, self._dir_fd, follow=follow)[0]
+            self._found[follow] = node, status(node)
+        return self._found[follow]
+
+    def _is(self, kind: type[Node], follow: bool) -> bool:
+        try:
+            return isinstance(self._look_up(follow=True)[0] if follow and self.is_symlink() else self._node, kind)
+        except FileNotFoundError:
+            return False
+
+    def is_dir(self, *, follow_symlinks: bool = True) -> bool:
+        return self._is(Directory, follow_symlinks)
+
+    def is_file(self, *, follow_symlinks: bool = True) -> bool:
+        return self._is(Inode, follow_symlinks)
+
+    def is_symlink(self) -> bool:
+        return isinstance(self._node, Symlink)
+
+    def is_junction(self) -> bool:
+        return False
+
+    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
+        return self._look_up(follow_symlinks)[1]
+
+    def inode(self) -> int:
+        assert self._node is not None
+        return status(self._node).st_ino
+
+    def __fspath__(self) -> Any:
+        return self.path
+
+    def __repr__(self) -> str:
+        return f"<DirEntry {self.name!r}>"
+
+
+class _Scan:
+    """The iterator and context manager that `os.scandir` returns."""
+
+    def __init__(self, entries: list[_Entry]) -> None:
+        self._entries = iter(entries)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> _Entry:
+        return next(self._entries)
+
+    def close(self) -> None:
+        self._entries = iter(())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def _scandir(machine: Machine, real: Real, path: Any = None) -> Any:
+    if is_real(machine, path):
+        return real(path)
+    files, path = files_of(machine), _argument(path)
+    directory, names = _read(files, path)
+    return _Scan([_Entry(files, path, name, directory.find(name)) for name in names])
+
+
+FUNCTIONS: dict[str, Callable[..., Any]] = {"listdir": _listdir, "scandir": _scandir}
