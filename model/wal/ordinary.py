@@ -18,7 +18,17 @@ except ImportError:
 else:
     CAN_LOCK = True
 
-__all__ = ["CAN_LOCK", "Directory", "make_directory", "read_file", "replace_ordinary", "sync_data", "sync_directory", "try_lock", "write_at"]
+__all__ = [
+    "CAN_LOCK",
+    "Directory",
+    "make_directory",
+    "read_file",
+    "replace_ordinary",
+    "sync_data",
+    "sync_directory",
+    "try_lock",
+    "write_at",
+]
 
 
 def try_lock(descriptor: int) -> bool:

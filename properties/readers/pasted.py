@@ -39,11 +39,12 @@ class Cleaned(io.RawIOBase):
     def readinto(self, buffer: object) -> int:
         """Fill the buffer from the next block, and return the number of bytes."""
         while not self._ready:
-            more = self._stream.read(BLOCK)
+            size = max(BLOCK, len(self._held))  # an unfinished string doubles each time, so rescanning it takes linear time
+            more = self._stream.read(size)
             block = self._held + more
             if not block:
                 return 0
-            end = len(block) if len(more) < BLOCK or len(block) > LONGEST_STRING else _safe_end(block)
+            end = len(block) if len(more) < size or len(block) > LONGEST_STRING else _safe_end(block)
             self._ready, self._held = memoryview(_clean(block[:end])), block[end:]
         view = memoryview(buffer)  # type: ignore[arg-type]  # any buffer
         count = min(len(view), len(self._ready))

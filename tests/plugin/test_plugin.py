@@ -180,7 +180,8 @@ def test_the_same_seed_finds_the_same_and_a_line_to_paste_appears_under_xdist(pr
 
 def test_a_seed_is_chosen_and_shown(project: pytest.Pytester) -> None:
     def shown() -> str:
-        found = re.search(r"killpoint: --killpoint-seed=(\d+)", project.runpytest_inprocess("--collect-only").stdout.str())
+        result = project.runpytest_subprocess("--collect-only", "--hypothesis-profile=default")  # the `ci` profile fixes the seed
+        found = re.search(r"killpoint: --killpoint-seed=(\d+)", result.stdout.str())
         assert found is not None
         return found[1]
 

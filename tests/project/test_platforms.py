@@ -92,6 +92,13 @@ def test_on_windows_a_command_that_cannot_work_says_so_in_one_sentence(run_on, l
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.parametrize("line", ["civictrust status", "shardex verify index", "statehoused"])
+def test_on_windows_the_bundled_systems_say_so_in_one_sentence(run_on, line):
+    done = run_on(WINDOWS, line)
+    assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
+    assert "WSL" in done.stderr
+
+
 @pytest.mark.parametrize(
     ("line", "code"),
     [("check history.edn --model register --html o.html", 1), ("convert history.edn o.jsonl --to jsonl", 0), ("check no --model kv", 3)],

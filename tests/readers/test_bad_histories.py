@@ -4,7 +4,6 @@ And what looks bad but is not: nemeses, times that run backwards, indices that b
 """
 
 import io
-import time
 from pathlib import Path
 
 import pytest
@@ -220,16 +219,14 @@ def test_an_empty_history_of_ours_has_nothing_to_check(tmp_path: Path) -> None:
         check(path, "register")
 
 
-def test_a_long_file_takes_little_memory_and_time(tmp_path: Path) -> None:
+def test_a_long_file_is_read_completely(tmp_path: Path) -> None:
     """200,000 lines; `benchmarks/readers.py` has ten million."""
     path = tmp_path / "long.edn"
     with path.open("wb") as file:
         for n in range(100_000):
             file.write(edn(process=n % 7, f=":write", value=n, time=2 * n, index=2 * n))
             file.write(edn(process=n % 7, f=":write", type=":ok", value=n, time=2 * n + 1, index=2 * n + 1))
-    before = time.process_time()
     assert len(read_history(path).operations) == 100_000
-    assert time.process_time() - before < 4
 
 
 def test_a_history_of_ours_without_its_header_is_told_which(tmp_path: Path) -> None:

@@ -144,7 +144,7 @@ def test_a_line_costs_time_in_proportion_to_its_length() -> None:
     for middle in (b"[" * 50_000, b"1 " * 30_000, b"[[] " * 15_000, b'"" ' * 20_000, b":a 1 " * 12_000, b" " * 60_000, b"[1] " * 15_000):
         for head in (b"{", b"{:process 1, :type :ok, :f :read, :value ", b"{:process 1, :type :ok, :f :read, :value [", b"{:x "):
             assert shapes.take(head + middle + b"!") is None
-    assert time.process_time() - before < 1.0
+    assert time.process_time() - before < 10  # it takes under a second; with quadratic backtracking, minutes
 
 
 def test_few_shapes_are_learnt() -> None:

@@ -2,7 +2,6 @@
 
 import io
 import re
-import time
 from pathlib import Path
 
 import pytest
@@ -11,6 +10,7 @@ from killpoint.checking import CHECKERS, UnknownModelError, check, models
 from killpoint.properties import Complete, History, HistoryError, Incident, Invoke, Observe, Outcome, Status
 from killpoint.properties.readers import ReadError, encode_history, read_history, write_history
 from killpoint.properties.readers.files import decode
+from killpoint.properties.readers.pasted import Cleaned
 
 LOG = b"""INFO  jepsen.core - starting
 INFO  jepsen.util - 0\t:invoke\t:write\t3
@@ -219,16 +219,18 @@ def test_a_truncated_file_of_ours_is_noticed_wherever_it_ends() -> None:
 
 @pytest.mark.parametrize("beginning", [b"", b"[", b"[[", b'"', b"{:a 1}\n", b"INFO  jepsen.util - 1\t:invoke\t:read\tnil\n"])
 @pytest.mark.parametrize("junk", [b"[", b"x", b"\xff", b"{", b"a b\n", b"\x00", b"(1 "])
-def test_a_large_file_of_something_else_fails_fast(tmp_path: Path, beginning: bytes, junk: bytes) -> None:
+def test_a_large_file_of_something_else_is_refused_before_half_of_it_is_read(tmp_path, monkeypatch, beginning, junk):
     """200 MB that are mostly not there (a sparse file would be all NUL; so 2 MB of junk, then a hole)."""
     path = tmp_path / "junk"
     with path.open("wb") as file:
         file.write(beginning + junk * (2_000_000 // len(junk)))
         file.truncate(200_000_000)
-    before = time.process_time()
+    counts = []
+    readinto = Cleaned.readinto
+    monkeypatch.setattr(Cleaned, "readinto", lambda self, buffer: counts.append(readinto(self, buffer)) or counts[-1])
     with pytest.raises(ReadError):
         read_history(path)
-    assert time.process_time() - before < 2.0
+    assert sum(counts) < 100_000_000
 
 
 def test_missing_files_and_folders(tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from importlib import import_module
+from importlib.util import find_spec
 
 from .arguments import BAD_INPUT, FAILED, INTERRUPTED, UNKNOWN, parse
 
@@ -25,6 +26,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
         return int(ended.code or 0)
+    if find_spec("fcntl") is None:
+        print("civictrust: this system has no POSIX file locks: run it on Linux, or in WSL on Windows", file=sys.stderr)  # noqa: T201
+        return BAD_INPUT
     try:
         command = import_module(f".{options.module}", __package__)
         code = int(command.run(options))
