@@ -88,7 +88,7 @@ def test_a_flush_of_durable_transactions_does_not_sync_the_log_again(tmp_path, d
     index.add_postings([posting(1)])
     assert len(calls) == 1
     index.flush()
-    assert len(calls) == 1
+    assert calls.count(calls[0]) == 1  # the end mark is synced, through another descriptor
 
 
 def test_who_adds_is_told_if_that_cannot_be_made_durable_before_a_flush(tmp_path, disk):
