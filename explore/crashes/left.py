@@ -12,7 +12,7 @@ unless the host has connections, which a kill resets and a power loss does not: 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ...sim.disk_contents import Contents
@@ -26,6 +26,9 @@ __all__ = ["Promises", "Remains", "Sampling", "Turns"]
 
 MESSAGES = 8
 """Crashes that differ only in the messages sent within the system are tried this often at one kind of boundary, and then thinned."""
+
+PARTS = 32
+"""The same number for `Sampling.at`."""
 
 
 class Turns:
@@ -52,8 +55,26 @@ class Sampling:
         self._everywhere = everywhere
         self._times: Counter[tuple[str, str]] = Counter()
         self._versions: dict[str, int] = {}
+        self._number = 0
+        self._tried: dict[str, int] = {}
+        self._turns = Turns(PARTS)
 
-    def at(self, host: str, event: str, version: int) -> int:
+    def at(self, host: str, event: str, pending: int) -> Iterator[str]:
+        """Yield the `keep` of some partial power losses at a boundary with `pending` unsynced units.
+
+        They come before a sync, and whenever `pending` has doubled.  This is the interface of version 0.1.0.  Sweeps use `count`.
+        """
+        tried = self._tried[host] = min(self._tried.get(host, 1), max(pending, 1))
+        if pending < 2 or not (event.startswith("disk:fsync") or pending >= 2 * tried):
+            return
+        self._tried[host] = pending
+        if self._turns.has(host, event):
+            self._number += 1
+            for sample in range(min(self._samples, pending - 1)):
+                number = self._number * self._samples + sample
+                yield f"subset:{number}" if sample % 2 else f"prefix:{1 + number // 2 % (pending - 1)}"
+
+    def count(self, host: str, event: str, version: int) -> int:
         """Return the number of pseudo-random states to try at a sampled boundary.  `version` is that of the host's `Contents`."""
         if self._everywhere:
             return self._samples

@@ -95,7 +95,7 @@ class Choice:
         if states.complete:
             self.coverage.complete += 1
         else:
-            states = disk.states(self._states, self._sampling.at(point.host, point.event, disk.version))
+            states = disk.states(self._states, self._sampling.count(point.host, point.event, disk.version))
             self.coverage.sampled += 1
             self.coverage.covered += len(states.keeps)
             self.coverage.possible = min(self.coverage.possible + states.total, COUNTLESS)
