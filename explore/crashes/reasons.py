@@ -1,0 +1,84 @@
+"""Decide whether two failures of one property and kind have the same reason.
+
+The reason is free text, so it is compared by its *pattern*: the text without its values.  When in doubt two reasons count as different,
+because a duplicate in a report costs less than a hidden bug.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from functools import lru_cache
+
+from ...properties.verdict import Verdict
+from ...sim.scenario import Scenario
+from .script import Script
+
+__all__ = ["pattern_of", "place_of", "reason_pattern", "same_reason"]
+
+_QUOTED = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")(?!\w)""")
+_SCALAR = re.compile(r"(?<!\w)[-+]?[^\W\d]*\d[\w.]*|\b(?:None|True|False)\b")
+_COLLECTION = re.compile(r"\[[^\[\]]*\]|\{[^{}]*\}|\b\w*\([#,\s]*\)")
+_SERIES = re.compile(r"#(?:(?:[-,\s]|\band\b)*#)+")
+_PLURAL = re.compile(r"(# \w+?)s\b")
+
+LONGEST = 2000
+"""Only this many characters of a reason are compared, which bounds the cost of matching."""
+
+
+def _mask(text: str) -> str:
+    """Replace each number, word with a digit, quoted string and collection with `#`."""
+    text, replaced = _SCALAR.sub("#", _QUOTED.sub("#", text)), 1
+    while replaced:
+        text, replaced = _COLLECTION.subn("#", text)
+    return _PLURAL.sub(r"\1", _SERIES.sub("#", text))
+
+
+@lru_cache(maxsize=16)
+def _templates(source: str) -> list[tuple[re.Pattern[str], str]]:
+    """Return a regular expression and a pattern for each f-string of a script that has words of its own, the longest first.
+
+    A field matches one value.  It does not match a sentence, which would be a reason in itself.
+    """
+    value = r"""(?:b?'[^']*'|b?"[^"]*"|\[.*\]|\{.*\}|\S*)"""
+    found = []
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.JoinedStr):
+            parts = [str(part.value) if isinstance(part, ast.Constant) else None for part in node.values]
+            if re.search(r"[^\W\d]{2}", pattern := "".join(part or "#" for part in parts)):
+                expression = "".join(re.escape(part) if part else value for part in parts)
+                found.append((re.compile(rf"(?:\w+: )?{expression}"), pattern))
+    return sorted(found, key=lambda template: -len(template[1]))
+
+
+@lru_cache(maxsize=4096)
+def reason_pattern(reason: str, place: str = "", source: str = "") -> str:
+    """Return the text by which reasons are compared.
+
+    Args:
+        reason: The reason of a failure.
+        place: The line that raised the exception, if there is one.  Two lines are two reasons.
+        source: The text of a plain script.  Its f-strings show which bare words are values.
+    """
+    reason = reason[:LONGEST]
+    template = next((pattern for expression, pattern in _templates(source) if expression.fullmatch(reason)), None)
+    return f"{template or _mask(reason)}\n{place}"
+
+
+def place_of(verdict: Verdict) -> str:
+    """Return the source line at which the `check` of a plain script raised an exception, or an empty string."""
+    lines = verdict.evidence.lines if verdict.name == "check" and verdict.evidence is not None else ()
+    return lines[0].strip() if lines and lines[0].startswith("    at ") else ""
+
+
+def pattern_of(verdict: Verdict, scenario: type[Scenario]) -> str:
+    """Return the `reason_pattern` of a verdict of this scenario."""
+    return reason_pattern(verdict.reason, place_of(verdict), scenario.source if issubclass(scenario, Script) else "")
+
+
+def same_reason(one: Verdict, other: Verdict, scenario: type[Scenario]) -> bool:
+    """Return False if two failures of a plain script have different reasons.
+
+    All reasons that `check` returns share one kind of evidence, so the kind does not identify the bug as it does in a scenario.
+    """
+    return not issubclass(scenario, Script) or pattern_of(one, scenario) == pattern_of(other, scenario)
