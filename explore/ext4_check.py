@@ -23,6 +23,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session
+from .crashes.reasons import same_reason
 
 if TYPE_CHECKING:
     from ..sim.machine import Machine
@@ -104,7 +105,7 @@ class _Search:
             self.runs += 1
             other = self._run(record.schedule.replace(persistence=EXT4))
             if other.failure is not None:
-                same = other.failure.signature == record.failure.signature
+                same = other.failure.signature == record.failure.signature and same_reason(other.failure, record.failure, self._scenario)
                 return Ext4Check("yes", self.runs, "" if same else f"{other.failure.name}: {other.failure.reason}")
             if self._losses[:1] != [first]:
                 return Ext4Check("unknown", self.runs, "there the run takes another course before the power loss")

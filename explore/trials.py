@@ -17,6 +17,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session, run
+from .crashes.reasons import same_reason
 
 __all__ = ["Spent", "Trials"]
 
@@ -46,6 +47,7 @@ class Trials:
         self._each = each
         self._stop = stop
         self._scenario = scenario
+        self._failure = record.failure
         self._signature = record.failure.signature
         self._properties = scenario.mutant(record.schedule.mutant).properties
         self._budget = budget
@@ -55,6 +57,8 @@ class Trials:
         self.runs = 0
         self.better: Callable[[], None] = lambda: None
         """Called after a candidate was kept."""
+        self.accepts: Callable[[Record], bool] = lambda _record: True
+        """A further condition on the failing run of a candidate."""
 
     @property
     def _now(self) -> Schedule:
@@ -89,7 +93,8 @@ class Trials:
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
-        return record if self._is_the_same(record) else None
+        wanted = same_reason(self._failure, record.failure, self._scenario) and self.accepts(record)
+        return record if wanted and self._is_the_same(record) else None
 
     def _is_the_same(self, record: Record) -> bool:
         """It fails as the original does, whichever property saw it first: that depends on how long the run is.
