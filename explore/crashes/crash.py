@@ -9,10 +9,14 @@ from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE
 from ...sim.schedule import Boundary, Inject
 
-__all__ = ["KILL", "Crash", "Outcome", "Point", "injected"]
+__all__ = ["KILL", "KINDS", "POWER_LOSS", "Crash", "Outcome", "Point", "injected"]
 
 KILL = "kill"
 """Instead of what a power loss keeps: the process dies, and the disk loses nothing."""
+
+POWER_LOSS = "power-loss"
+KINDS = (KILL, POWER_LOSS)
+"""The kinds of crash, named like their faults."""
 
 
 class Point(msgspec.Struct, frozen=True):
@@ -56,7 +60,7 @@ class Outcome(msgspec.Struct, frozen=True):
     `number` is the place of the first crash in the order of the campaign, `calls` how many calls of the workload the run has.
     `verdict` is `valid`, `invalid` or `unknown`; `property`, `kind` and `reason` are those of the violation, or of the undecided
     property.  If a crash was not `reached`, the verdict is `unknown` and `reason` gives the cause.  `error` is what kept the run from a
-    verdict: it has to be run again where errors are reported.
+    verdict: it has to be run again where errors are reported.  `place` is the line at which a script's `check` raised.
     """
 
     number: int
@@ -69,3 +73,4 @@ class Outcome(msgspec.Struct, frozen=True):
     digest: str = ""
     error: str = ""
     reached: bool = True
+    place: str = ""

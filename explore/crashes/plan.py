@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -10,10 +11,11 @@ from ...report.crashes import Coverage
 from ...sim.disk_states import COUNTLESS
 from ...sim.record import Record
 from ..sources import Source
-from .crash import KILL, Crash, Outcome, Point
+from .crash import KILL, KINDS, POWER_LOSS, Crash, Outcome, Point
 from .left import Remains, Sampling
 
 if TYPE_CHECKING:
+    from ...sim.disk_contents import Contents
     from ...sim.machine import Machine
 
 __all__ = ["Choice", "Crossed", "Plan", "Step"]
@@ -78,8 +80,9 @@ class Plan(msgspec.Struct, frozen=True):
 class Choice:
     """Choose the crashes to try at each boundary.  The choice is a pure function of the boundaries so far."""
 
-    def __init__(self, states: int, samples: int, *, together: bool, exhaustive: bool, script: bool) -> None:
+    def __init__(self, states: int, samples: int, *, together: bool, exhaustive: bool, script: bool, kinds: Sequence[str] = KINDS) -> None:
         self.coverage = Coverage()
+        self._wanted = kinds
         self._states = states
         self._sampling = Sampling(samples, everywhere=script)
         self._together = together
@@ -91,6 +94,14 @@ class Choice:
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
         disk = self._remains.disk(machine)
+        every = [KILL] if KILL in self._wanted else []
+        if POWER_LOSS in self._wanted:
+            every += self._keeps(point, disk)
+        fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
+        return fresh, len(every) - len(fresh)
+
+    def _keeps(self, point: Point, disk: Contents) -> list[str]:
+        """Return the `keep` of each disk state to try, and add the states to the coverage."""
         states = disk.states(self._states, 0)
         if states.complete:
             self.coverage.complete += 1
@@ -99,9 +110,7 @@ class Choice:
             self.coverage.sampled += 1
             self.coverage.covered += len(states.keeps)
             self.coverage.possible = min(self.coverage.possible + states.total, COUNTLESS)
-        every = [KILL, *states.keeps.values()]
-        fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
-        return fresh, len(every) - len(fresh)
+        return list(states.keeps.values())
 
     def patient(self, crash: Crash) -> bool:
         """Return True for the first crash of its kind at this kind of boundary of this host.  Its calm phase has the full length."""

@@ -29,8 +29,9 @@ from ...sim.session import run
 from ...sim.watchdog import watchdog
 from ..sources import LoadedSources
 from .branches import Branches, ChildError, ForkError, isolated, possible
-from .crash import Crash, Outcome, Point, injected
+from .crash import KINDS, Crash, Outcome, Point, injected
 from .plan import Choice, Crossed, Plan, Step
+from .reasons import place_of
 from .script import Script
 from .trunk import Trunk
 
@@ -84,6 +85,7 @@ class Survey:
         again: Follow each crash with a second one at each boundary of the recovery.
         together: Crash all hosts of the system at once.
         exhaustive: Do not thin the crashes that differ only in the messages sent within the system.
+        kinds: The kinds of crash to try, from `KINDS`.
     """
 
     def __init__(
@@ -96,12 +98,14 @@ class Survey:
         again: bool = False,
         together: bool = False,
         exhaustive: bool = False,
+        kinds: Sequence[str] = KINDS,
     ) -> None:
         self._scenario = scenario
         self.workload = workload
         self._again = again
         script = issubclass(scenario, Script)
-        self._choice = partial(Choice, state_limit(scenario, states), samples, together=together, exhaustive=exhaustive, script=script)
+        limit = state_limit(scenario, states)
+        self._choice = partial(Choice, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
         self._calls: Sequence[Action] = workload.actions
         self._plan: Plan | None = None
 
@@ -405,7 +409,7 @@ def judged(number: int, crashes: Sequence[Crash], calls: int, record: Record) ->
     """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
     outcome = partial(Outcome, number, tuple(crashes), calls, digest=record.digest)
     if record.failure is not None:
-        return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason)
+        return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason, place=place_of(record.failure))
     if sum(strike.struck for strike in record.strikes) < len(crashes):
         effect = next((strike.effect for strike in record.strikes if not strike.struck), "never-reached")
         return outcome(Status.UNKNOWN.value, reason=f"the crash was not injected ({effect})", reached=False)

@@ -5,6 +5,7 @@ Outcomes are told in the order of the crashes, so the number of the next one say
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -13,12 +14,16 @@ import msgspec
 from ...properties.output import write_whole
 from ...report.crashes import Row
 from ..sources import LocalSources, Source
-from .crash import KILL, Crash, Outcome
+from .crash import KILL, KINDS, Crash, Outcome
+from .reasons import reason_pattern
 from .survey import Crossed
 
-__all__ = ["FORMAT", "Kept", "KeptError", "Tally", "Violation", "keep", "kept"]
+__all__ = ["DETAILED", "FORMAT", "Kept", "KeptError", "Tally", "Violation", "keep", "kept"]
 
 FORMAT = "killpoint.crashes/2"
+
+DETAILED = 5
+"""The most reasons of one property and kind that are saved and shrunk.  Shrinking one may take a minute."""
 
 
 class KeptError(ValueError):
@@ -26,7 +31,7 @@ class KeptError(ValueError):
 
 
 class Violation(msgspec.Struct):
-    """One way of failing: property and kind of evidence, how often, and the first crashes that led there."""
+    """The failures with one property, kind of evidence and reason pattern: their count, and the crashes of the first."""
 
     property: str
     kind: str
@@ -34,6 +39,7 @@ class Violation(msgspec.Struct):
     crashes: tuple[Crash, ...]
     calls: int
     count: int = 0
+    place: str = ""
 
 
 class Tally(msgspec.Struct):
@@ -66,8 +72,8 @@ class Tally(msgspec.Struct):
             row = self._row(boundary.host, boundary.event)
             row.crossed, row.skipped = boundary.crossed, boundary.skipped
 
-    def add(self, outcomes: Sequence[Outcome]) -> list[Violation]:
-        """Count the outcomes of the next crash; the violations among them that are new."""
+    def add(self, outcomes: Sequence[Outcome], source: str = "") -> list[Violation]:
+        """Count the outcomes of the next crash, and return the new violations.  `source` is the text of a plain script."""
         new = []
         for outcome in outcomes:
             last = outcome.crashes[-1]
@@ -87,14 +93,26 @@ class Tally(msgspec.Struct):
                 self.undecided = self.undecided or ": ".join(filter(None, (outcome.property, outcome.reason)))
             if outcome.verdict == "invalid":
                 row.failed[outcome.property] = row.failed.get(outcome.property, 0) + 1
-                found = next((v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind)), None)
+                pattern = reason_pattern(outcome.reason, outcome.place, source)
+                alike = (v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind))
+                found = next((v for v in alike if reason_pattern(v.reason, v.place, source) == pattern), None)
                 if found is None:
-                    found = Violation(outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls)
+                    found = Violation(outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls, place=outcome.place)
                     self.violations.append(found)
                     new.append(found)
                 found.count += 1
         self.next += 1
         return new
+
+    def detailed(self) -> list[Violation]:
+        """Return the violations that get a full report: the first `DETAILED` of each property and kind."""
+        seen: Counter[tuple[str, str]] = Counter()
+        chosen = []
+        for violation in self.violations:
+            seen[violation.property, violation.kind] += 1
+            if seen[violation.property, violation.kind] <= DETAILED:
+                chosen.append(violation)
+        return chosen
 
     def _row(self, host: str, event: str) -> Row:
         row = next((row for row in self.rows if row.host == host and row.event == event), None)
@@ -142,6 +160,8 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
     if found.format != FORMAT:
         raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
     found.asked.setdefault("exhaustive", True)  # as all were before one could choose
+    if "kinds" in asked:
+        found.asked.setdefault("kinds", ",".join(KINDS))  # an older sweep tried all
     found.asked.setdefault("states", asked.get("states"))  # an older file has other crashes, unless their number is the same
     found.asked.setdefault("persistence", asked.get("persistence"))  # likewise
     for name, value in asked.items():

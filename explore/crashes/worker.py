@@ -19,7 +19,7 @@ from ...sim.watchdog import watchdog
 from ..catalog import find_scenario
 from ..finding import encode_run
 from ..sources import LoadedSources, Source
-from .crash import Crash, Outcome
+from .crash import KINDS, Crash, Outcome
 from .survey import Crossed, Survey, judged, schedule_with, thinned
 from .workload import workload
 
@@ -47,6 +47,7 @@ class Asked(msgspec.Struct, frozen=True):
     workload: Schedule | None = None
     """The workload, if the caller has drawn it.  Drawing it runs the scenario, which may leave state in imported modules."""
     persistence: str | None = None
+    kinds: str = ",".join(KINDS)
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -116,7 +117,7 @@ def serve(connection: Connection, asked: Asked) -> None:
             persistence=asked.persistence,
         )
         options = {name: getattr(asked, name) for name in ("states", "samples", "again", "together", "exhaustive")}
-        survey = Survey(scenario, schedule, **options)
+        survey = Survey(scenario, schedule, kinds=asked.kinds.split(","), **options)
         plan = survey.plan(sources)
         numbers = thinned(plan.crashes, asked.most)
         verdict = Status(plan.outcome.verdict)

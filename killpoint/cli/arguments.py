@@ -15,6 +15,7 @@ VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, UNREAD = 0, 1, 2, 3, 130, 141
 _CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 the reader of the output has gone"
 _DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
+_SCRIPT = f"{_SCENARIO}, or the path of a plain script with main() and check()"
 _GAPS = "indices may be missing: operations were left out on purpose"
 _IGNORE = "fields of JSON that mean nothing, with commas between; others that nobody knows are errors"
 _FAULTS = "instead of the scenario's own: all, or kinds with commas between (see `killpoint faults`)"
@@ -81,7 +82,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 
 def _explore(command: argparse.ArgumentParser) -> None:
-    command.add_argument("scenario", metavar="SCENARIO", help=_SCENARIO)
+    command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--examples", type=_count, metavar="N", help="schedules up to this number (default: for a minute)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="go on with the N-th schedule of the seed")
@@ -142,7 +143,10 @@ def _drill(command: argparse.ArgumentParser) -> None:
 
 
 def _crashes(command: argparse.ArgumentParser) -> None:
-    command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the path of a plain script with main() and check()")
+    command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
+    command.add_argument(
+        "--kinds", action=_Joined, metavar="KINDS", help="kinds of crash to try, separated by commas: kill, power-loss (default: both)"
+    )
     command.add_argument("--operations", type=_count, default=20, metavar="N", help="calls of clients in the run (default 20)")
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="another run (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
@@ -257,7 +261,7 @@ def _states(command: argparse.ArgumentParser) -> None:
 
 
 def _determinism(command: argparse.ArgumentParser) -> None:
-    command.add_argument("scenario", metavar="SCENARIO", help=_SCENARIO)
+    command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument("--seeds", type=_count, default=100, metavar="N", help="how many schedules (default 100)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="the first of them (default 0)")
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")

@@ -9,6 +9,7 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from multiprocessing import get_context
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -16,10 +17,11 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
-from ..explore.crashes.crash import Crash, Outcome
+from ..explore.crashes.crash import KILL, KINDS, POWER_LOSS, Crash, Outcome
+from ..explore.crashes.reasons import pattern_of
 from ..explore.crashes.script import ENDED, Script
 from ..explore.crashes.survey import schedule_with, state_limit
-from ..explore.crashes.tally import Tally, Violation, keep, kept
+from ..explore.crashes.tally import DETAILED, Tally, Violation, keep, kept
 from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
@@ -29,6 +31,7 @@ from ..report.crashes import Coverage, coverage_text, crash_table
 from ..report.wording import clean, counted
 from ..sim.authors import AuthorError
 from ..sim.record import Record
+from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import Pulse, as_plain, print_json, progress_bar, show
@@ -39,8 +42,13 @@ from .shrink import followed
 
 __all__ = ["run"]
 
+ASKED: tuple[str, ...]
 ASKED = ("scenario", "mutant", "operations", "seed", "states", "samples", "again", "noise", "together", "exhaustive", "most", "persistence")
+ASKED += ("kinds",)
 """The options on which the outcomes depend."""
+
+LISTED = 20
+"""The most reasons that are listed in one line each, after those with a full report."""
 
 SAVE_EVERY = 2.0
 """Seconds of real time between two savings of what has come out so far."""
@@ -54,18 +62,33 @@ def run(options: Namespace) -> int:
     refuse_unwritable_folder(options.out)
     if not options.jobs:
         raise UsageError("--jobs 0 leaves nobody to run anything: give the number of processes, at least 1")
+    options.kinds = _parse_kinds(options.kinds)
     survey = _Survey(options)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
         survey.carry_out(progress, interrupt)
         stopped = bool(interrupt)
-        findings = [] if stopped else survey.shrink(progress, interrupt)
-    (survey.print_json if options.json else survey.print)(findings, stopped=stopped)
+        if not stopped:
+            survey.shrink(progress, interrupt)
+    (survey.print_json if options.json else survey.print)(stopped=stopped)
     if survey.tally.violations:
         return FAILED
     if stopped:
         return INTERRUPTED
     return UNKNOWN if survey.gaps() else VALID
+
+
+def _parse_kinds(text: str | None) -> str:
+    """Return the value of `--kinds` in its standard order.
+
+    Raises:
+        UsageError: a kind is unknown.
+    """
+    names = KINDS if text is None else [name.strip() for name in text.split(",")]
+    for name in names:
+        if name not in KINDS:
+            raise UsageError(f"--kinds: {name!r} is not a kind of crash; give {' or '.join(KINDS)}, or both with a comma between")
+    return ",".join(kind for kind in KINDS if kind in names)
 
 
 class _Survey:
@@ -79,9 +102,12 @@ class _Survey:
         self.tally = Tally()
         self.coverage = Coverage()
         self._begun: Begun | None = None
-        self._drafts: dict[tuple[str, str], Path] = {}
-        self._unshrunk: dict[tuple[str, str], Path] = {}
-        """The files of failures that cannot be shrunk, by property and kind."""
+        self._untried = [kind for kind in KINDS if kind not in options.kinds.split(",")]
+        self._source = self.scenario.source if issubclass(self.scenario, Script) else ""
+        self._drafts: dict[tuple[Crash, ...], Path] = {}
+        self._findings: dict[tuple[Crash, ...], Finding] = {}
+        self._unshrunk: dict[tuple[Crash, ...], Path] = {}
+        """The files of failures that cannot be shrunk.  The key of all three is the `crashes` of a violation."""
         self.seconds = 0.0
         label = f"{self.scenario.label()}-{options.mutant}" if options.mutant else self.scenario.label()
         self.name = re.sub(r"[^A-Za-z0-9_.-]+", "-", label).strip(".-") or "scenario"
@@ -121,8 +147,9 @@ class _Survey:
                         first = message.outcome
                         self.tally.violations.append(Violation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, Told):
-                    for violation in self.tally.add([self._decided(outcome) for outcome in message.outcomes]):
-                        self._save_failure(violation, progress)
+                    for violation in self.tally.add([self._decided(outcome) for outcome in message.outcomes], self._source):
+                        if violation in self.tally.detailed():
+                            self._save_failure(violation, progress)
                     told = f"{counted(sum(found.count for found in self.tally.violations), 'failure')}"
                     progress.update(task, completed=self.tally.next, told=told)
                     pulse.tell("crashing", self.tally.next, self.tally.total, told)
@@ -209,36 +236,47 @@ class _Survey:
         return run_schedule(schedule_with(self._workload, violation.crashes, violation.calls), self.scenario)
 
     def _save_failure(self, violation: Violation, progress: Progress) -> None:
-        """Save the first failure of its kind at once: shrinking comes when all crashes are done."""
+        """Save the first failure with its reason at once: shrinking comes when all crashes are done."""
         record = self._record(violation)
         if record.failure is None:
             return  # told by `shrink`
         path = save(record, self.scenario, self.options.out, self.name)
         draft = path.with_name(file_name(self.name, record).replace(".json", UNSHRUNK))
-        self._drafts[violation.property, violation.kind] = path.replace(draft)
+        self._drafts[violation.crashes] = path.replace(draft)
         if not self.options.json:
             said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk when all crashes are done."
             progress.console.print(said, soft_wrap=True, markup=False)
 
-    def shrink(self, progress: Progress, interrupt: Interruptible) -> list[Finding]:
-        """Shrink the first failure of each kind, save it, confirm it.
+    def shrink(self, progress: Progress, interrupt: Interruptible) -> None:
+        """Shrink, save and confirm the first failure with each reason.
 
         Raises:
             AuthorError: a failure does not come again.
             UsageError: it cannot be saved.
         """
-        findings = []
-        for violation in self.tally.violations:
+        for violation in self.tally.detailed():
             record = self._record(violation)
             if record.failure is None or self._record(violation).digest != record.digest:
                 self._save_unshrunk(violation)
                 continue
             shrinker = followed(self._sized, record, progress, Pulse(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat)
+            shrinker.accepts = partial(self._represents, violation, record)
             try:
-                findings.append(found(self._sized, shrinker, folder=self.options.out, name=self.name))
+                self._findings[violation.crashes] = found(self._sized, shrinker, folder=self.options.out, name=self.name)
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
-        return findings
+
+    def _represents(self, violation: Violation, original: Record, candidate: Record) -> bool:
+        """Return True if a smaller failing run may replace the original in the report.
+
+        It must not use a kind of crash that was excluded.  If the property failed for several reasons, it must keep its own.
+        """
+        assert original.failure is not None
+        assert candidate.failure is not None
+        if any(isinstance(action, Inject) and action.fault.kind() in self._untried for action in candidate.schedule.actions):
+            return False
+        alone = sum((other.property, other.kind) == (violation.property, violation.kind) for other in self.tally.violations) == 1
+        return alone or pattern_of(candidate.failure, self.scenario) == pattern_of(original.failure, self.scenario)
 
     def _save_unshrunk(self, violation: Violation) -> None:
         """Save a failure that this process cannot repeat, if a new process can."""
@@ -251,9 +289,9 @@ class _Survey:
             write_whole(path, [repeated.schedule.encode()])
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
-        if (draft := self._drafts.get((violation.property, violation.kind))) is not None:
+        if (draft := self._drafts.get(violation.crashes)) is not None:
             draft.unlink(missing_ok=True)
-        self._unshrunk[violation.property, violation.kind] = path
+        self._unshrunk[violation.crashes] = path
 
     # -- telling ----------------------------------------------------------------------------------
 
@@ -264,13 +302,14 @@ class _Survey:
         words += ["--mutant", options.mutant] if options.mutant else []
         words += ["--states", str(options.states), "--samples", str(options.samples)]
         words += ["--persistence", options.persistence] if options.persistence != self.scenario.persistence else []
+        words += ["--kinds", options.kinds] if self._untried else []
         words += ["--most", str(options.most)] if options.most is not None else []
         words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
         return shlex.join([*words, "--resume"])
 
-    def print(self, findings: list[Finding], *, stopped: bool) -> None:
+    def print(self, *, stopped: bool) -> None:
         """The table, then what failed, the most important last."""
         tally = self.tally
         crossed, skipped = sum(row.crossed for row in tally.rows), sum(row.skipped for row in tally.rows)
@@ -282,24 +321,41 @@ class _Survey:
         )
         if any(not violation.crashes for violation in tally.violations):
             lines.append("It fails without any crash, so none was tried.")
-        elif tally.total and not (stopped or tally.unreached):
+        elif tally.total and not (stopped or tally.unreached or POWER_LOSS in self._untried):
             lines.append(self._coverage_line())
+        for kind in self._untried:
+            lines.append(f"Not tried: {'kills' if kind == KILL else 'power losses'}, since --kinds is {self.options.kinds}.")
         if tally.left_out:
             lines.append(f"{tally.left_out:,} more were left out, since --most is {self.options.most:,}.")
-        for finding in findings:
+        for finding in self._findings.values():
             lines += ["", *finding.lines()]
         for violation in tally.violations:
-            if (path := self._unshrunk.get((violation.property, violation.kind))) is not None:
+            if (path := self._unshrunk.get(violation.crashes)) is not None:
                 lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
                 lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
                 lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
+        lines += self._other_reasons()
         if stopped:
             lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To go on:", f"    {self._command()}"]
         elif gaps := self.gaps():
             lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
         elif not tally.violations:
-            lines += [f"Every property held after every crash{' that was tried' if self.coverage.sampled or tally.left_out else ''}."]
+            partly = self.coverage.sampled or tally.left_out or self._untried
+            lines += [f"Every property held after every crash{' that was tried' if partly else ''}."]
         show(lines)
+
+    def _other_reasons(self) -> list[str]:
+        """Return a line for each violation that gets no full report."""
+        detailed = self.tally.detailed()
+        others = [violation for violation in self.tally.violations if violation not in detailed]
+        if not others:
+            return []
+        lines = ["", f"{counted(len(others), 'more reason')}, not saved: at most {DETAILED} of each property and kind get a full report."]
+        for other in others[:LISTED]:
+            lines.append(f"    {clean(other.property, 100)}: {clean(other.reason, 300)} ({counted(other.count, 'time')})")
+        if len(others) > LISTED:
+            lines.append(f"    and {len(others) - LISTED:,} more, which --json lists")
+        return lines
 
     def _coverage_line(self) -> str:
         line = coverage_text(self.coverage, self.options.states)
@@ -309,18 +365,17 @@ class _Survey:
             line += "  Second crashes have the same limit, and are not counted here."
         return f"{line}  This is the plan, before --most." if self.tally.left_out else line
 
-    def print_json(self, findings: list[Finding], *, stopped: bool) -> None:
+    def print_json(self, *, stopped: bool) -> None:
         """The same for programs, with hosts apart."""
         tally = self.tally
-        files = {finding.shrunk.record.failure.signature: finding for finding in findings if finding.shrunk.record.failure is not None}
         failures = []
         for violation in tally.violations:
-            finding = files.get((violation.property, violation.kind))
+            finding = self._findings.get(violation.crashes)
             plain = msgspec.to_builtins(violation)
             if finding is not None and finding.record.failure is not None:
                 plain |= {**as_plain(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
                 plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4}
-            elif (path := self._unshrunk.get((violation.property, violation.kind))) is not None:
+            elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)
         gaps = [] if stopped else self.gaps()
@@ -329,6 +384,7 @@ class _Survey:
                 **self.asked,
                 "verdict": "invalid" if failures else "unknown" if gaps or stopped else "valid",
                 "unknown": gaps,
+                "not_tried": self._untried,
                 "disk_states": self.coverage,
                 "interrupted": stopped,
                 "crashes": tally.crashes,
