@@ -1,12 +1,13 @@
 """Finding scenarios by name.
 
 A reference is the name of an entry point of the group `killpoint.scenarios` (`civictrust`), or `path/to/file.py:ClassName`, or
-`package.module:ClassName`, or the path of a plain script with `main` and `check`.  A user's scenario is thereby no different from a
-bundled one.
+`package.module:ClassName`, or the path of a plain script with `main` and `check`, or `path/to/file.py:first,second`
+for a script whose two functions have other names.  A user's scenario is thereby no different from a bundled one.
 """
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from ..sim.faults import chosen
 from ..sim.frames import authored
 from ..sim.scenario import Scenario
-from .crashes.script import is_script, scripted
+from .crashes.script import FUNCTIONS, Script, is_script, scripted
 from .states import StateSpace
 from .user_modules import module_of
 
@@ -125,6 +126,8 @@ def _variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scena
 
 def reference_to(scenario: type[Scenario]) -> str:
     """A reference by which `find_scenario` finds a scenario again, from the same folder."""
+    if issubclass(scenario, Script):
+        return scenario.file if scenario.functions == FUNCTIONS else f"{scenario.file}:{','.join(scenario.functions)}"
     for name, point in scenario_names().items():
         if point.value == f"{scenario.__module__}:{scenario.__qualname__}":
             return name
@@ -145,10 +148,20 @@ def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
         return True
     source, _, name = reference.rpartition(":")
     own = getattr(sys.modules.get(scenario.__module__), "__file__", None)
-    if own is None or not source.endswith(".py") or name != scenario.__qualname__:
+    same_name = name == scenario.__qualname__
+    if issubclass(scenario, Script):
+        source, functions = _split_script(reference)
+        own, same_name = scenario.file, functions == scenario.functions
+    if own is None or not source.endswith(".py") or not same_name:
         return False
     places = (folder / source for folder in (Path.cwd(), *near.resolve().parents))
     return next((place.resolve() for place in places if place.is_file()), None) == Path(own).resolve()
+
+
+def _split_script(reference: str) -> tuple[str, tuple[str, str]]:
+    """Return the file and the two function names that a reference means if it names a plain script."""
+    named = re.fullmatch(r"(.+\.py):(\w+),(\w+)", reference)
+    return (named[1], (named[2], named[3])) if named else (reference.removesuffix(SCRIPT), FUNCTIONS)
 
 
 def _load(reference: str) -> object:
@@ -156,9 +169,12 @@ def _load(reference: str) -> object:
     installed = scenario_names()
     if reference in installed:
         return installed[reference].load()
-    file = reference.removesuffix(SCRIPT)
-    if file.endswith(".py") and is_script(file):
-        return scripted(file)
+    file, functions = _split_script(reference)
+    if file.endswith(".py") and is_script(file, functions):
+        return scripted(file, functions)
+    if functions != FUNCTIONS:
+        problem = f"{file} does not define both {' and '.join(functions)} with `def` at its top level"
+        raise UnknownScenarioError(problem if Path(file).is_file() else f"there is no file {file}")
     if ":" not in reference and reference.endswith(".py"):
         raise UnknownScenarioError(_which_of(reference))
     if ":" not in reference:

@@ -29,10 +29,13 @@ from .imports import script_imports
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
 
-__all__ = ["ENDED", "Script", "is_script", "scripted"]
+__all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "scripted"]
 
 ENDED = "ended"
 """The kill point behind the last statement of `main`."""
+
+FUNCTIONS = ("main", "check")
+"""The names of a script's two functions, unless its reference gives others."""
 
 
 class Check(msgspec.Struct, frozen=True):
@@ -74,6 +77,7 @@ class Script(Scenario):
 
     source: ClassVar[str] = ""
     file: ClassVar[str] = ""
+    functions: ClassVar[tuple[str, str]] = FUNCTIONS
     tolerates = 1
     clients = 1
     calm = 1.0
@@ -91,9 +95,9 @@ class Script(Scenario):
         return sha256(cls.source.encode()).hexdigest()[:16]
 
 
-def is_script(path: str | Path) -> bool:
-    """Whether a file defines `main` and `check`; nothing of it is executed."""
-    return {"main", "check"} <= _functions(Path(path))
+def is_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> bool:
+    """Return True if a file defines both functions.  The file is not executed."""
+    return set(functions) <= _functions(Path(path))
 
 
 def _functions(path: Path) -> set[str]:
@@ -104,23 +108,31 @@ def _functions(path: Path) -> set[str]:
     return {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 
 
-def scripted(path: str | Path) -> type[Script]:
+def scripted(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
     """The scenario of a script; the same class as long as the file does not change."""
-    return _scripted(str(path), Path(path).read_text(encoding="utf-8"))
+    return _scripted(str(path), Path(path).read_text(encoding="utf-8"), functions)
+
+
+def _package_of(file: Path) -> tuple[str, Path]:
+    """Return the dotted name of the package that holds a file, which may be empty, and the folder from which it is imported."""
+    root = next((folder for folder in file.parents if not (folder / "__init__.py").is_file()), file.parent)
+    return ".".join(file.parent.relative_to(root).parts), root
 
 
 @cache
-def _scripted(path: str, source: str) -> type[Script]:
+def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script]:
     code = compile(source, str(Path(path).resolve()), "exec", dont_inherit=True)
     name = Path(path).stem
-    if (folder := str(Path(code.co_filename).parent)) not in sys.path:
-        sys.path.append(folder)  # for the modules beside it
+    package, root = _package_of(Path(code.co_filename))
+    for folder in (str(Path(code.co_filename).parent), str(root)):
+        if folder not in sys.path:
+            sys.path.append(folder)  # for the modules beside it
 
     def begin() -> Mapping[str, Any]:
         """Execute the script, as a new process would."""
         script_imports.reset(Script)
         module = ModuleType(name)
-        module.__file__ = code.co_filename
+        module.__file__, module.__package__ = code.co_filename, package or None
         exec(code, module.__dict__)  # noqa: S102  # the program under test, which whoever gave it wants to have run
         return module.__dict__
 
@@ -128,13 +140,13 @@ def _scripted(path: str, source: str) -> type[Script]:
         scenario = host.world.scenario
         assert isinstance(scenario, Script)
         if host.incarnation == 1:
-            await _called(begin()["main"])
+            await _called(begin()[functions[0]])
             await host.killpoint(ENDED)
             return
         if scenario.printed is None:
             scenario.printed = tuple(line.text for line in host.world.logs if line.level == "print")
         try:
-            check = begin()["check"]
+            check = begin()[functions[1]]
             reason = await _called(check, *([list(scenario.printed)] if inspect.signature(check).parameters else []))
         except Exception as error:  # noqa: BLE001  # how the script says that something is wrong
             frame = authored(error)
@@ -146,7 +158,10 @@ def _scripted(path: str, source: str) -> type[Script]:
                 reason = f"check() returned {reason}: let it return nothing if all is well, and otherwise the reason"
             host.observe(check=("reason", str(reason), "") if reason else "passed")
 
-    members = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path, "name": name, "__module__": __name__}
+    members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
+    members |= {"name": name, "__module__": __name__}
+    if functions != FUNCTIONS:
+        members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)
 
 

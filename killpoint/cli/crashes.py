@@ -20,6 +20,7 @@ from rich.progress import Progress
 from ..explore.crashes.crash import KILL, KINDS, POWER_LOSS, Crash, Outcome
 from ..explore.crashes.reasons import pattern_of
 from ..explore.crashes.script import ENDED, Script
+from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.survey import schedule_with, state_limit
 from ..explore.crashes.tally import DETAILED, Tally, Violation, keep, kept
 from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
@@ -225,7 +226,7 @@ class _Survey:
         if begun.verdict is Status.UNKNOWN:
             gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
         if issubclass(self.scenario, Script) and not any(boundary.event == ENDED for boundary in begun.boundaries):
-            gaps.append("main() had not returned after one virtual second of awaiting, and the rest of it was not crashed: await less.")
+            gaps.append(UNFINISHED)
         if not tally.total:
             gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host crossed a boundary'}.")
         return gaps

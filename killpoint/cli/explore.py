@@ -19,6 +19,7 @@ from rich.progress import Progress
 
 from ..explore.campaign import search
 from ..explore.catalog import with_faults, with_persistence
+from ..explore.crashes.script_schedules import UNFINISHED, is_unfinished
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
 from ..explore.novelty import Novelty
@@ -172,6 +173,11 @@ class _Campaign:
             self._progress.update(self._task, advance=1, told=told)
             self._pulse.tell("exploring", self.tally.schedules, self.examples - self.options.start, told)
 
+    @property
+    def status(self) -> Status:
+        """The verdict of the campaign.  It is not valid if faults could reach only a part of a plain script."""
+        return Status.UNKNOWN if self.tally.status is Status.VALID and is_unfinished(self.scenario) else self.tally.status
+
     def slowness(self) -> str:
         """How many schedules a second there were, and why no more, if there were few."""
         return why_slow(self.tally.schedules, self.tally.wall_seconds * self._size, self._found)
@@ -238,6 +244,8 @@ def run(options: Namespace) -> int:
     scenario = with_persistence(with_faults(sound_scenario(options.scenario, options.mutant), options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
+        if is_unfinished(scenario):
+            raise UsageError(f"--results: the file could not record that the result is unknown, since {UNFINISHED}")
         return gather(options, scenario, MINUTE)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
@@ -255,7 +263,7 @@ def run(options: Namespace) -> int:
     (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:
         return FAILED
-    return INTERRUPTED if stopped else code_of(campaign.tally.status)
+    return INTERRUPTED if stopped else code_of(campaign.status)
 
 
 def refuse_unwritable_folder(folder: Path) -> None:
@@ -287,6 +295,8 @@ def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: boo
         show(["", *finding.lines()], console)
         return
     show(filter(None, [str(campaign.novelty), campaign.slowness()]), console)
+    if campaign.status is not campaign.tally.status:
+        show([f"Unknown: {UNFINISHED}"], console)
     if stopped:
         told = f"Interrupted after {counted(campaign.tally.schedules, 'schedule')}.  To go on:"
         show(["", told, f"    {campaign.command(options.examples)}"], console)
@@ -306,7 +316,7 @@ def _print_json(campaign: _Campaign, finding: Finding | Saved | None, *, stopped
             "next": campaign.next,
             "interrupted": stopped,
             "stale": campaign.stale,
-            "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,
+            "verdict": (Status.INVALID if finding is not None else campaign.status).value,
             "summary": json.loads(as_json(campaign.tally)),
             "lately": {"schedules": later, "with_something_new": fresh},
             "failure": None if finding is None else _plain_failure(campaign, finding),

@@ -1,0 +1,87 @@
+"""Draw the schedules of a plain script for `killpoint explore` and `killpoint determinism`.
+
+The nemeses arrange faults around calls of clients.  A script has no clients, and its `main` usually takes no virtual time.  So each fault
+waits for one of the boundaries that a run without faults crosses.
+"""
+
+from __future__ import annotations
+
+from random import Random
+from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
+
+import msgspec
+
+from ...sim.clock import UPTIME
+from ...sim.fault import Fault
+from ...sim.faults import Kill, PowerLoss
+from ...sim.mix import AT_ONCE, drawn
+from ...sim.noise import keyed_integer
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.schedule import Boundary, Inject, Schedule
+from .crash import Point
+from .script import ENDED, Script
+from .trunk import Trunk
+
+if TYPE_CHECKING:
+    from ...sim.machine import Machine
+
+__all__ = ["UNFINISHED", "draw_schedule", "is_unfinished", "refuse_nemesis"]
+
+UNFINISHED = "main() had not returned after one virtual second of awaiting, and the rest of it was not crashed: await less."
+
+SECOND_FAULT = 0.25
+"""The share of schedules with a second fault, which is injected at one of the next disk operations.  After a crash those are `check`'s."""
+
+_points: WeakKeyDictionary[type[Scenario], list[Point]] = WeakKeyDictionary()
+
+
+def _boundaries(script: type[Scenario]) -> list[Point]:
+    """Return the boundaries of a run without faults, in order.  Cost: one run for each script."""
+    if script not in _points:
+        points: list[Point] = []
+
+        def note(point: Point, _: Machine) -> None:
+            points.append(point)
+
+        trunk = Trunk.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)
+        try:
+            trunk.follow((), frozenset(script.hosts), note)
+            trunk.linger()
+        finally:
+            trunk.close()
+        _points[script] = points
+    return _points[script]
+
+
+def is_unfinished(scenario: type[Scenario]) -> bool:
+    """Return True for a plain script whose `main` has not returned when faults end."""
+    return issubclass(scenario, Script) and not any(point.event == ENDED for point in _boundaries(scenario))
+
+
+def refuse_nemesis(scenario: type[Scenario], nemesis: object) -> None:
+    """Raise `ScenarioError` if a nemesis was chosen for a plain script."""
+    if nemesis is not None and issubclass(scenario, Script):
+        raise ScenarioError(f"{scenario.label()} is a plain script, and nemeses need clients: leave out --nemesis, or write a Scenario")
+
+
+def draw_schedule(script: type[Scenario], seed: int, number: int, budget: str | None = None) -> Schedule:
+    """Return schedule `number` of a seed.  It has one or two of the script's `faults`."""
+    random = Random(keyed_integer(seed, "schedule", script.label(), number))
+    noise_seed = keyed_integer(seed, "noise", number) >> 1
+    header = Schedule(script.label(), noise_seed, budget=budget or "quorum-safe", uptime=UPTIME, persistence=script.persistence)
+    points = _boundaries(script)
+    if not points or not script.faults:
+        return header
+    place = random.randrange(len(points))
+    point = points[place]
+    actions = [Inject(0.0, _draw_fault(script, random), Boundary(point.host, point.event, point.ordinal))]
+    if random.random() < SECOND_FAULT:
+        earlier = sum(each.event.startswith("disk:") for each in points[: place + 1])
+        actions.append(Inject(0.0, _draw_fault(script, random), Boundary(point.host, "disk", earlier + random.randint(1, 4))))
+    return header.replace(actions=tuple(actions))
+
+
+def _draw_fault(script: type[Scenario], random: Random) -> Fault:
+    fault = drawn(random.choice(script.faults), random, script.cast())
+    return msgspec.structs.replace(fault, duration=AT_ONCE) if isinstance(fault, Kill | PowerLoss) else fault
