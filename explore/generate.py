@@ -16,6 +16,8 @@ from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule
 from .census import RUNS, Crossing, Replacement, replacement, watch
+from .crashes.script import Script
+from .crashes.script_schedules import draw_schedule, refuse_nemesis
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
@@ -88,6 +90,9 @@ def generate_named(
     arguments: Arguments | None = None,
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
+    if issubclass(scenario, Script):
+        refuse_nemesis(scenario, nemesis)
+        return Generated(draw_schedule(scenario, seed, number, budget), ())
     ctx = _numbered(scenario, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = _complete(ctx, DEFAULT if where is not None else select(scenario.mutant(mutant), nemesis))
@@ -102,6 +107,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     """
     if nemesis is None:
         return
+    refuse_nemesis(scenario, nemesis)
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
         for number in range(50):

@@ -377,11 +377,11 @@ def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, typ
 
 def reference_from(reference: str, path: Path) -> str:
     """A reference of the schedule in `path` as it is found from the working folder; see `load`."""
-    source, _, name = reference.rpartition(":")
+    source, colon, name = (reference, "", "") if reference.endswith(".py") else reference.rpartition(":")
     if source.endswith(".py") and not Path(source).exists():
         for folder in path.resolve().parents:
             if (folder / source).exists():
-                return f"{folder / source}:{name}"
+                return f"{folder / source}{colon}{name}"
     return reference
 
 
