@@ -1,0 +1,152 @@
+"""Run a crash sweep from a test.
+
+The sweep runs as `killpoint crashes` in a process of its own.  It forks at every crash, which the threads of a test runner would prevent,
+and the modules that the tests have imported must not carry state into it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Literal
+
+from ..cli.arguments import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
+from ..explore.catalog import reference_to
+from ..explore.confirm import fresh_environment
+from ..explore.options import current
+from ..sim.scenario import Scenario
+from .errors import PropertyFailedError, UndecidedError
+
+__all__ = ["check_crashes"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+_REPLAY = re.compile(r"^Replay: +(killpoint replay .+)$", re.MULTILINE)
+
+
+def check_crashes(
+    target: str | os.PathLike[str] | type[Scenario] | Callable[[], object],
+    check: Callable[..., object] | None = None,
+    *,
+    kinds: str | Iterable[str] | None = None,
+    persistence: Literal["posix", "ext4"] | None = None,
+    again: bool = False,
+    states: int | None = None,
+    samples: int | None = None,
+    most: int | None = None,
+    exhaustive: bool = False,
+    operations: int | None = None,
+    seed: int | None = None,
+    mutant: str | None = None,
+    noise: bool = False,
+    together: bool = False,
+    jobs: int | None = None,
+    out: str | os.PathLike[str] | None = None,
+) -> str:
+    """Crash a program at every boundary, and fail the test unless every property holds.
+
+    Each keyword is the option of `killpoint crashes` with that name, and has its default.  The sweep runs in a new process, so it sees no
+    fixtures or mocks.
+
+    Args:
+        target: The path of a plain script, a `Scenario` class or its reference, or a `main` function.  A relative path is looked up in
+            the working folder, and then beside the calling file.  Classes and functions must be at the top level of a file.
+        check: The `check` function that goes with a `main` function, from the same file.
+        kinds: `"kill"`, `"power-loss"`, or a list of them.
+        persistence: The model of what a power loss can do.
+        again: Crash a second time during each recovery.
+        states: Try every disk state at a boundary that has at most this many.
+        samples: The number of pseudo-random disk states at the other boundaries.
+        most: The most crashes to try.
+        exhaustive: Also try all crashes that differ only in the messages sent.
+        operations: The number of calls in a scenario's workload.
+        seed: Chooses the workload.
+        mutant: The name of a planted bug.
+        noise: Let disks take time, and delay, reorder and duplicate messages.
+        together: Crash all hosts at once.
+        jobs: The number of processes.
+        out: The folder for failing schedules.  Unlike the command's, its default is `.killpoint/crashes`.
+
+    Returns:
+        The report, which says what was tried.
+
+    Raises:
+        PropertyFailedError: a property failed.  The message is the report, and `path` is the schedule of its first failure.
+        UndecidedError: the result is unknown, or the sweep did not finish.
+        ValueError: the target or an option is wrong.
+    """
+    caller = sys._getframe(1).f_globals.get("__file__")
+    reference = _reference(target, check, Path(caller).parent if caller else None)
+    options = current()
+    values = {"kinds": kinds if kinds is None or isinstance(kinds, str) else ",".join(kinds), "persistence": persistence}
+    numbers = {"states": states, "samples": samples, "most": most, "operations": operations, "seed": seed, "jobs": jobs}
+    flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together}
+    folder = Path(out or options.folder / "crashes")  # the plugin expects a machine to replay each file of the folder above
+    command = [sys.executable, "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
+    command += [f"--{name}={value}" for name, value in {**values, **numbers, "mutant": mutant}.items() if value is not None]
+    command += [f"--{name}" for name, value in flags.items() if value]
+    environment = {**fresh_environment(0), "PYTHONIOENCODING": "utf-8", "NO_COLOR": "1"}
+    environment.pop("FORCE_COLOR", None)
+    done = subprocess.run(  # noqa: S603  # our own command
+        [*command, "--", reference], env=environment, capture_output=True, encoding="utf-8", errors="replace", check=False
+    )
+    report, complaint = done.stdout.rstrip(), done.stderr.strip()
+    if done.returncode == VALID and "\nEvery property held" in report:  # a program may end the process with code 0 by itself
+        return report
+    if done.returncode == FAILED and (replay := _REPLAY.search(report)):
+        lines = [f"{reference} fails the crash sweep.", *report.splitlines()]
+        raise PropertyFailedError(lines, Path(shlex.split(replay[1])[-1]), replay[1])
+    if done.returncode == UNKNOWN:
+        raise UndecidedError(f"The result of the crash sweep of {reference} is unknown.\n{report}")
+    if done.returncode == BAD_INPUT:
+        raise UsageError(complaint.rpartition("killpoint: ")[2])
+    raise UndecidedError(f"The crash sweep of {reference} did not finish (exit code {done.returncode}).\n{report}\n{complaint}")
+
+
+def _reference(target: object, check: Callable[..., object] | None, beside: Path | None) -> str:
+    """Return the reference by which another process finds the target.
+
+    Raises:
+        UsageError: there is none.
+    """
+    if callable(target) and not isinstance(target, type):
+        if check is None:
+            raise UsageError("check_crashes() got a main function without a check function: call check_crashes(main, check)")
+        (file, main_name), (other, check_name) = _definition(target), _definition(check)
+        if file != other:
+            raise UsageError(f"{main_name} is in {file} and {check_name} in {other}: define both in one file")
+        return f"{_shortened(file)}:{main_name},{check_name}"
+    if check is not None:
+        raise UsageError("check_crashes() takes a check function only with a main function: a script or a scenario has its own checks")
+    if isinstance(target, type) and issubclass(target, Scenario):
+        file, name = _definition(target)
+        return f"{_shortened(file)}:{name}" if target.__module__ == "__main__" else reference_to(target)
+    if not isinstance(target, str | os.PathLike):
+        raise UsageError(f"check_crashes() takes the path of a script, a Scenario class, or main and check functions, not {target!r}")
+    text = str(os.fspath(target))
+    path, colon, name = (text, "", "") if text.endswith(".py") else text.rpartition(":")
+    if path.endswith(".py") and not Path(path).exists() and beside is not None and (beside / path).exists():
+        return f"{_shortened(beside / path)}{colon}{name}"
+    return text
+
+
+def _definition(thing: object) -> tuple[Path, str]:
+    """Return the file and the name of a top-level function or class.
+
+    Raises:
+        UsageError: it is defined elsewhere, for example inside a test function.
+    """
+    module, name = sys.modules.get(getattr(thing, "__module__", "")), getattr(thing, "__qualname__", "")
+    file = getattr(module, "__file__", None)
+    if file is None or getattr(module, name, None) is not thing:
+        raise UsageError(f"the sweep runs in a new process, which cannot find {name or thing!r}: define it at the top level of a file")
+    return Path(file).absolute(), name
+
+
+def _shortened(path: Path) -> Path:
+    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
