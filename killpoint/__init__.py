@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from .sim.session import Session
     from .testing.cluster import Cluster
     from .testing.cluster_machine import ClusterMachine
+    from .testing.crashes import check_crashes
     from .testing.errors import ClusterError, KillpointWarning, PropertyFailedError
     from .testing.machine import machine
 
@@ -56,6 +57,7 @@ __all__ = [
     "Session",
     "Unknown",
     "check",
+    "check_crashes",
     "draw",
     "ends",
     "faults",
@@ -84,6 +86,7 @@ _HOMES = {
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),
     "testing.cluster_machine": ("ClusterMachine",),
+    "testing.crashes": ("check_crashes",),
     "testing.errors": ("ClusterError", "KillpointWarning", "PropertyFailedError"),
     "testing.machine": ("machine",),
 }
