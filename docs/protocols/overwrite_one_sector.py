@@ -1,0 +1,32 @@
+"""Right if the disk writes a sector atomically, as both models assume: overwrite within one sector."""
+
+import os
+from pathlib import Path
+
+PATH = Path("data")
+OLD, NEW = b"o" * 100, b"n" * 100
+
+
+def sync(path):
+    descriptor = os.open(path, os.O_RDONLY)
+    os.fsync(descriptor)
+    os.close(descriptor)
+
+
+def main():
+    PATH.write_bytes(OLD)
+    os.sync()
+    print("installed")
+    with PATH.open("r+b") as file:
+        file.write(NEW)
+    sync(PATH)
+    print("saved")
+
+
+def check(printed):
+    if "installed" not in printed:
+        return
+    assert PATH.exists(), "the file is gone"
+    assert PATH.read_bytes() in (OLD, NEW), "the file is neither old nor new"
+    if "saved" in printed:
+        assert PATH.read_bytes() == NEW, "the saved content is lost"
