@@ -33,6 +33,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .conditions import declared_conditions
 from .confirm import Confirmation, confirm
+from .crashes.script import Script
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
@@ -110,7 +111,8 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     functions = [spec.name for spec in scenario.operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
-    tally.expect(faults=kinds, functions=functions, hosts=scenario.hosts, aims=named)
+    hosts = () if issubclass(scenario, Script) else scenario.hosts  # a script is meant to return
+    tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     return tally
