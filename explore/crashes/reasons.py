@@ -18,7 +18,7 @@ __all__ = ["pattern_of", "place_of", "reason_pattern", "same_reason"]
 
 _QUOTED = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")(?!\w)""")
 _SCALAR = re.compile(r"(?<!\w)[-+]?[^\W\d]*\d[\w.]*|\b(?:None|True|False)\b")
-_COLLECTION = re.compile(r"\[[^\[\]]*\]|\{[^{}]*\}|\b\w*\([#,\s]*\)")
+_COLLECTION = re.compile(r"\[[#,\s]*\]|\{[#,:\s]*\}|(?<!\w)(?:set)?\([#,\s]*\)")
 _SERIES = re.compile(r"#(?:(?:[-,\s]|\band\b)*#)+")
 _PLURAL = re.compile(r"(# \w+?)s\b")
 
@@ -27,7 +27,7 @@ LONGEST = 2000
 
 
 def _mask(text: str) -> str:
-    """Replace each number, word with a digit, quoted string and collection with `#`."""
+    """Replace each number, word with a digit, quoted string and collection of those with `#`."""
     text, replaced = _SCALAR.sub("#", _QUOTED.sub("#", text)), 1
     while replaced:
         text, replaced = _COLLECTION.subn("#", text)

@@ -43,9 +43,10 @@ from .shrink import followed
 
 __all__ = ["run"]
 
-ASKED: tuple[str, ...]
-ASKED = ("scenario", "mutant", "operations", "seed", "states", "samples", "again", "noise", "together", "exhaustive", "most", "persistence")
-ASKED += ("kinds",)
+ASKED = (
+    *("scenario", "mutant", "operations", "seed", "noise", "persistence"),
+    *("kinds", "states", "samples", "again", "together", "exhaustive", "most"),
+)
 """The options on which the outcomes depend."""
 
 LISTED = 20
@@ -324,8 +325,9 @@ class _Survey:
             lines.append("It fails without any crash, so none was tried.")
         elif tally.total and not (stopped or tally.unreached or POWER_LOSS in self._untried):
             lines.append(self._coverage_line())
-        for kind in self._untried:
-            lines.append(f"Not tried: {'kills' if kind == KILL else 'power losses'}, since --kinds is {self.options.kinds}.")
+        if self._untried:
+            names = " and ".join("kills" if kind == KILL else "power losses" for kind in self._untried)
+            lines.append(f"Not tried: {names}, since --kinds is {self.options.kinds}.")
         if tally.left_out:
             lines.append(f"{tally.left_out:,} more were left out, since --most is {self.options.most:,}.")
         for finding in self._findings.values():
@@ -352,8 +354,7 @@ class _Survey:
         if not others:
             return []
         lines = ["", f"{counted(len(others), 'more reason')}, not saved: at most {DETAILED} of each property and kind get a full report."]
-        for other in others[:LISTED]:
-            lines.append(f"    {clean(other.property, 100)}: {clean(other.reason, 300)} ({counted(other.count, 'time')})")
+        lines += [f"    {clean(each.property, 100)}: {clean(each.reason, 300)} ({counted(each.count, 'time')})" for each in others[:LISTED]]
         if len(others) > LISTED:
             lines.append(f"    and {len(others) - LISTED:,} more, which --json lists")
         return lines
