@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ...sim.disk_contents import Contents
     from ...sim.machine import Machine
 
-__all__ = ["Choice", "Crossed", "Plan", "Step"]
+__all__ = ["Choice", "Crossed", "LazyPlan", "Plan", "Step"]
 
 
 class Crossed(msgspec.Struct):
@@ -53,24 +53,30 @@ class Plan(msgspec.Struct, frozen=True):
     Attributes:
         crashes: The crashes to try.
         boundaries: The boundaries by host and kind.
+        record: The record of the run without a crash.  `Survey.plan` computes it on demand.
         steps: Every boundary in order.  Each later run must repeat them up to its crash.
         patient: The numbers of the crashes whose calm phase has its full length.
         coverage: How many of the possible disk states the crashes cover.
         outcome: How the run without a crash ended.
         sources: The modules that this run loaded.
-        rerun: A function that repeats this run, for `record`.
     """
 
     crashes: tuple[Crash, ...]
     boundaries: tuple[Crossed, ...]
-    steps: tuple[Step, ...]
-    patient: frozenset[int]
-    coverage: Coverage
-    outcome: Outcome
-    sources: dict[str, Source]
+    record: Any = None
+    steps: tuple[Step, ...] = ()
+    patient: frozenset[int] = frozenset()
+    coverage: Coverage = msgspec.field(default_factory=Coverage)
+    outcome: Outcome = Outcome(0, (), 0, "unknown")
+    sources: dict[str, Source] = {}
+
+
+class LazyPlan(Plan, frozen=True):
+    """A plan that another process has made.  A record cannot be sent between processes, so `rerun` repeats the run to get one."""
+
     rerun: Any = None
 
-    @property
+    @property  # type: ignore[misc]  # it replaces the field
     def record(self) -> Record:
         """The record of the run without a crash.  Cost: one run in this process."""
         record: Record = self.rerun()

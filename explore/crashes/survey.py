@@ -30,7 +30,7 @@ from ...sim.watchdog import watchdog
 from ..sources import LoadedSources
 from .branches import Branches, ChildError, ForkError, isolated, possible
 from .crash import KINDS, Crash, Outcome, Point, injected
-from .plan import Choice, Crossed, Plan, Step
+from .plan import Choice, Crossed, LazyPlan, Plan, Step
 from .reasons import place_of
 from .script import Script
 from .trunk import Trunk
@@ -129,7 +129,7 @@ class Survey:
                 plan = self._count(sources)
             except ChildError as error:
                 raise AuthorError(f"the run without a crash failed: {error}") from None
-            self._plan = msgspec.structs.replace(plan, rerun=partial(run, self.workload, self._scenario))
+            self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
         return self._plan
 
     def _count(self, sources: LoadedSources | None) -> Plan:
@@ -154,7 +154,7 @@ class Survey:
             trunk.close()
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
         loaded = {} if sources is None else sources.update()
-        return Plan(tuple(crashes), tuple(rows.values()), tuple(steps), patient, choice.coverage, outcome, loaded)
+        return Plan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
 
     # -- carrying out -----------------------------------------------------------------------------
 
