@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 import re
 from functools import lru_cache
+from itertools import groupby
 
 from ...properties.verdict import Verdict
 from ...sim.scenario import Scenario
@@ -44,7 +45,8 @@ def _templates(source: str) -> list[tuple[re.Pattern[str], str]]:
     found = []
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.JoinedStr):
-            parts = [str(part.value) if isinstance(part, ast.Constant) else None for part in node.values]
+            texts = (str(part.value) if isinstance(part, ast.Constant) else None for part in node.values)
+            parts = [part for part, _ in groupby(texts)]  # adjacent fields would make the expression backtrack
             if re.search(r"[^\W\d]{2}", pattern := "".join(part or "#" for part in parts)):
                 expression = "".join(re.escape(part) if part else value for part in parts)
                 found.append((re.compile(rf"(?:\w+: )?{expression}"), pattern))
