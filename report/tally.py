@@ -65,6 +65,8 @@ class Tally(msgspec.Struct):
     """The number of schedules that each nemesis contributed to."""
     conditions: dict[str, int] = {}
     """The number of runs in which each `host.sometimes` condition held."""
+    needs_calls: bool = True
+    """False for a plain script, which does its work without client calls."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -220,7 +222,7 @@ class Tally(msgspec.Struct):
         for place, number in sorted(self.escapes.items()):
             found.append(f"Hosts reached the real world in {number:,} of {counted(self.schedules, 'run')}: {place}.")
         found += [self.dead] if self.dead is not None and not cut_short else []
-        return found if self.operations else [*found, "No operation was called."]
+        return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
 
 
 def as_json(tally: Tally) -> str:
