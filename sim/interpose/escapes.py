@@ -94,7 +94,9 @@ def report(what: str, arguments: tuple[Any, ...]) -> None:
 
 
 def _harmless(event: str, arguments: tuple[Any, ...]) -> bool:
-    """Reading code; databases in memory; memory that is mapped from no file, or from code."""
+    """Reading code; databases in memory; memory that is mapped from no file, or from code; a package that sets itself up."""
+    if event in ("os.putenv", "os.unsetenv"):
+        return _is_package_import(sys._getframe(1).f_back)
     if event == _MAPPING:
         return int(arguments[0]) < FIRST_DESCRIPTOR
     if any("__pycache__" in str(argument) or _is_below(sys.pycache_prefix, argument) for argument in arguments[:2]):
@@ -103,6 +105,15 @@ def _harmless(event: str, arguments: tuple[Any, ...]) -> bool:
         path, _, flags = arguments
         return isinstance(path, int) or (isinstance(flags, int) and not flags & _WRITING and is_code(path))
     return event == "sqlite3.connect" and str(arguments[0]) == ":memory:"
+
+
+def _is_package_import(frame: FrameType | None) -> bool:
+    """Return True if the call is in the body of an installed module.  That runs once per process, as if it were imported before the run."""
+    while frame is not None and frame.f_globals.get("__name__") in ("os", "collections.abc"):  # the methods of `os.environ`
+        frame = frame.f_back
+    if frame is None or frame.f_code.co_name != "<module>":
+        return False
+    return "/site-packages/" in frame.f_code.co_filename or "/dist-packages/" in frame.f_code.co_filename
 
 
 def _is_below(folder: str | None, path: object) -> bool:

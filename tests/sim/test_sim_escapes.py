@@ -137,3 +137,21 @@ def test_escapes_are_counted_in_the_summary(tmp_path, monkeypatch):
         tally.add(run(Schedule(scenario="x", seed=seed), Escaping))
     assert list(tally.escapes.values()) == [3]
     assert any("Hosts reached the real world in 3 of 3 runs: sqlite3.connect at" in warning for warning in tally.warnings)
+
+
+@pytest.mark.parametrize(
+    ("folder", "source", "escapes"),
+    [
+        ("site-packages", "os.environ['KILLPOINT_TEST'] = 'x'\nos.environ.pop('KILLPOINT_TEST')", False),
+        ("site-packages", "(lambda: os.putenv('KILLPOINT_TEST', 'x'))()", True),
+        ("project", "os.putenv('KILLPOINT_TEST', 'x')", True),
+    ],
+)
+def test_only_the_body_of_an_installed_module_may_set_environment_variables(folder, source, escapes, tmp_path, monkeypatch):
+    monkeypatch.delenv(VARIABLE, raising=False)
+    (tmp_path / folder).mkdir()
+    (tmp_path / folder / "sets_variable.py").write_text(f"import os\n{source}\n")
+    monkeypatch.syspath_prepend(tmp_path / folder)
+    incidents, _, _ = play(lambda: importlib.import_module("sets_variable"))
+    sys.modules.pop("sets_variable", None)
+    assert [incident.detail["error"] for incident in incidents] == ["EscapeError"] * escapes
