@@ -6,6 +6,7 @@ takes along.  The callers resolve paths and check that an operation is valid, so
 
 from __future__ import annotations
 
+import stat
 from copy import deepcopy
 from math import inf
 from typing import Self
@@ -25,7 +26,7 @@ PRESENT = ("dev", "etc", "home", "mnt", "opt", "root", "run", "srv", "tmp", "usr
 TEMPORARY = ("dev/shm", "run", "run/lock", "tmp", "var/lock", "var/run")
 """Directories that a reboot empties.  Every disk has them too, except under the legacy rules."""
 
-DEVICES = ("null", "random", "urandom", "zero")
+DEVICES = ("null", "random", "urandom", "zero", "full")
 
 _FIRST_IMPLIED = 1 << 40
 """Where the numbers of implied directories and devices begin."""
@@ -104,12 +105,14 @@ class FileSystem:
     def create_file(self, directory: Directory, name: str, mode: int = 0o644, *, ordered: bool = False) -> Inode:
         """Add an empty file.  With `ordered`, here and below, the change keeps its order with other ordered changes."""
         inode = Inode(self._number_node(), mode, self.now)
+        _inherit_group(directory, inode)
         inode.created = self._record("create", inode, {(directory, name): inode}, ordered=ordered).number
         return inode
 
     def create_symlink(self, directory: Directory, name: str, target: str) -> None:
         """Add a symbolic link."""
         link = Symlink(self._number_node(), target, self.now)
+        _inherit_group(directory, link)
         self._record("symlink", link, {(directory, name): link})
 
     def create_directory(self, parent: Directory, name: str, mode: int) -> None:
@@ -121,6 +124,7 @@ class FileSystem:
         else:
             directory = Directory(self._number_node(), mode, self.now)
             directory.links = 0
+            _inherit_group(parent, directory)
             directory.created = self._record("mkdir", directory, {(parent, name): directory}).number
 
     def imply(self, parent: Directory, name: str) -> Directory:
@@ -381,6 +385,14 @@ class FileSystem:
     def named(self) -> dict[str, Inode]:
         """Return the regular files that programs see, by path."""
         return {path: node for path, node in walk(self.root) if isinstance(node, Inode)}
+
+
+def _inherit_group(parent: Directory, node: Node) -> None:
+    """Give a new node the group of a directory with the set-group-ID bit.  A new directory gets the bit too."""
+    if parent.mode & stat.S_ISGID:
+        node.group = parent.group
+        if isinstance(node, Directory):
+            node.mode = node.durable_mode = node.mode | stat.S_ISGID
 
 
 def _has_appends(node: Node) -> bool:

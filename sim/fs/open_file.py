@@ -67,7 +67,9 @@ class OpenFile:
             return bytes(node.cached[offset : offset + size])
         if not isinstance(node, Device):
             fail(errno.EISDIR)
-        return b"" if node.name == "null" else bytes(size) if node.name == "zero" else self.files.machine.entropy.randbytes(size)
+        if node.name in ("random", "urandom"):
+            return self.files.machine.entropy.randbytes(size)
+        return b"" if node.name == "null" else bytes(size)
 
     def write(self, data: bytes, flags: int = 0) -> int:
         """Write at the current offset, or at the end with `O_APPEND`, and advance the offset.  See `write_at`."""
@@ -88,7 +90,7 @@ class OpenFile:
         if not self.writable:
             fail(errno.EBADF)
         if not isinstance(inode, Inode):
-            return len(data)
+            return fail(errno.ENOSPC) if isinstance(inode, Device) and inode.name == "full" else len(data)
         flags |= self.flags
         if flags & os.O_APPEND:
             offset = len(inode.cached)  # whatever was asked for; see pwrite(2)

@@ -153,6 +153,8 @@ class HostFiles:
             fail(errno.ELOOP, path)
         elif isinstance(node, Inode) and flags & os.O_TRUNC and node.cached:
             self.resize(node, name, 0)
+        elif isinstance(node, Inode) and flags & os.O_TRUNC and not self.image.legacy:
+            node.modified = node.changed = self.machine.clock.wall()  # an empty file gets new times too
         return self.install(OpenFile(self, node, name, flags))
 
     # -- descriptors ------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..fs.open_file import OpenFile
 from ..fs.paths import fail
-from ..fs.process import files_of
+from ..fs.process import FIRST_DESCRIPTOR, files_of
 from .files import as_bytes, is_real
 
 if TYPE_CHECKING:
@@ -34,8 +34,15 @@ def number_of(descriptor: Any) -> Any:
 
 
 def file_of(machine: Machine, descriptor: Any) -> OpenFile | None:
-    """Return the simulated file of a descriptor, or None if it has none."""
-    return files_of(machine).open.get(descriptor) if isinstance(descriptor, int) else None
+    """Return the simulated file of a descriptor, or None if it is not one of the disk.
+
+    Raises:
+        OSError: it is a closed descriptor of the disk.  Passing it to the real function would be reported as an escape.
+    """
+    if not isinstance(descriptor, int):
+        return None
+    file = files_of(machine).open.get(descriptor)
+    return fail(errno.EBADF) if file is None and descriptor >= FIRST_DESCRIPTOR else file
 
 
 def _on_descriptor(operation: Callable[..., Any]) -> Callable[..., Any]:
@@ -92,6 +99,14 @@ def _set_inheritable(machine: Machine, real: Real, fd: int, inheritable: bool) -
         real(fd, inheritable)
     else:
         (files_of(machine).inheritable.add if inheritable else files_of(machine).inheritable.discard)(fd)
+
+
+def _ftruncate(machine: Machine, real: Real, fd: int, length: int) -> None:
+    file = file_of(machine, fd)
+    if file is None:
+        real(fd, length)
+    else:
+        file.truncate(length)
 
 
 def _set_blocking(file: OpenFile, blocking: bool) -> None:
@@ -189,7 +204,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "pwrite": _on_descriptor(lambda file, data, offset: file.write_at(as_bytes(data), offset)),
     "writev": _on_descriptor(lambda file, buffers: _pwritev(file, buffers, -1)),
     "pwritev": _on_descriptor(_pwritev),
-    "ftruncate": _on_descriptor(OpenFile.truncate),
+    "ftruncate": _ftruncate,
     "posix_fallocate": _on_descriptor(OpenFile.allocate),
     "posix_fadvise": _on_descriptor(lambda *_: None),
     "fsync": _syncing(data_only=False),

@@ -20,6 +20,7 @@ from ..fs.nodes import BLOCK, Directory
 from ..fs.open_file import OpenFile
 from ..fs.paths import fail
 from ..fs.process import FIRST_DESCRIPTOR, HostFiles, files_of
+from .numpy_files import adapt_numpy
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -236,6 +237,7 @@ def open_file(
     size = buffering if buffering > 1 else io.DEFAULT_BUFFER_SIZE if machine.disk.legacy else _BUFFER
     buffered = (io.BufferedRandom if "+" in mode else io.BufferedReader if "r" in mode else io.BufferedWriter)(raw, size)
     if binary:
+        adapt_numpy(HostFile)
         return buffered
     text = io.TextIOWrapper(buffered, encoding or "utf-8", errors, newline, line_buffering=buffering == 1)
     text.mode = mode  # type: ignore[misc]  # as `open` does

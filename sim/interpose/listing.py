@@ -51,6 +51,10 @@ class _Entry:
         self._node = node
         self._found: dict[bool, tuple[Node, os.stat_result]] = {}
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        return os.DirEntry  # for `isinstance`, because `os.DirEntry` cannot be subclassed
+
     def _look_up(self, follow: bool) -> tuple[Node, os.stat_result]:
         follow = follow and self.is_symlink()
         if follow not in self._found:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import errno
 import mmap
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
 
@@ -100,6 +100,10 @@ class HostMap(mmap.mmap):
         return self
 
     __setitem__, write, write_byte, move = map(_storing, ("__setitem__", "write", "write_byte", "move"))
+
+    def __iter__(self) -> Iterator[bytes]:
+        # A real map yields strings of one byte.  A subclass would yield the integers of `__getitem__`.
+        return (self[place : place + 1] for place in range(len(self)))
 
     def size(self) -> int:
         """Return the length of the file."""

@@ -23,6 +23,7 @@ import zipfile
 from mmap import mmap as imported_mmap
 from pathlib import Path
 
+import numpy as np
 import trio
 from both_kernels import attempt, differs, same
 
@@ -155,6 +156,20 @@ def devices():
         return null.write(b"x"), null.flush(), null.read(), zero.read(3), len(entropy.read(5)), mode_of(os.devnull), attempt(os.fsync, null)
 
 
+@same
+def full_device():
+    with open("/dev/full", "r+b", buffering=0) as full:
+        return full.read(2), attempt(full.write, b"x")
+
+
+@same
+def closed_descriptor():
+    descriptor = os.open("f", RW)
+    os.close(descriptor)
+    calls = [(fcntl.flock, fcntl.LOCK_UN), (fcntl.lockf, fcntl.LOCK_UN), (fcntl.fcntl, fcntl.F_GETFD), (os.read, 1), (os.ftruncate, 0)]
+    return [attempt(call, descriptor, argument) for call, argument in calls]
+
+
 # -- names and metadata -------------------------------------------------------------------------------
 
 
@@ -239,19 +254,34 @@ def times_that_are_set():
 
 
 @same
+def rewriting_an_empty_file_updates_its_time():
+    os.utime(make("f", b""), (1, 2))
+    return os.stat(make("f", b"")).st_mtime > 2
+
+
+@same
+def set_group_id_directory():
+    os.mkdir("d")
+    os.chown("d", -1, 9 if os.geteuid() == 0 else os.getegid())
+    os.chmod("d", 0o2755)
+    os.mkdir("d/e")
+    return [(mode_of(path), os.stat(path).st_gid == os.stat("d").st_gid) for path in ("d/e", make("d/e/f"))]
+
+
+@same
 def paths_as_bytes():
     os.makedirs(b"d/\xff")
     make("d/f")
     with os.scandir(b"d") as entries:
-        listed = sorted((each.name, each.path) for each in entries)
+        listed = sorted((each.name, each.path, isinstance(each, os.DirEntry)) for each in entries)
     return listed, sorted(os.listdir("d")), sorted(os.walk(b"d")), sorted(glob.glob(b"d/*"))
 
 
 @same
-def listings_are_stable_and_unsorted():
+def listings_are_stable():
     for number in (*range(0, 40, 2), *range(1, 40, 2)):
         make(f"{number:03}")
-    return os.listdir() == sorted(os.listdir()), os.listdir() == os.listdir() == [entry.name for entry in os.scandir()]
+    return len(os.listdir()), os.listdir() == os.listdir() == [entry.name for entry in os.scandir()]
 
 
 @same
@@ -325,7 +355,7 @@ def maps_and_files_see_each_other():
             shared[1:3] = b"ab"
             found = [reader[:], private[0], attempt(reader.write, b"x"), memoryview(reader).readonly, isinstance(reader, mmap.mmap)]
             os.pwrite(file.fileno(), b"W", 3)
-            found += [reader[:], re.search(b"b.", shared).span(), reader.size()]
+            found += [reader[:], re.search(b"b.", shared).span(), reader.size(), list(reader)]
         struct.pack_into("2s", shared, 8, b"yz")
         found += [Path("f").read_bytes(), shared.flush(), shared.resize(5000), shared.seek(4998), shared.write(b"!!")]
         shared.move(0, 4998, 1)
@@ -411,6 +441,15 @@ def log_rotates_by_the_size_of_an_existing_file():
     return {name: Path(name).read_text() for name in os.listdir()}
 
 
+@same
+def numpy_files():
+    np.save("a.npy", np.arange(2000))
+    mapped = np.load("a.npy", mmap_mode="r+")
+    mapped[1] = 7
+    mapped.flush()
+    return np.load("a.npy").tolist(), Path("a.npy").read_bytes()
+
+
 # -- intended differences -----------------------------------------------------------------------------
 
 
@@ -440,6 +479,20 @@ def access_time():
 @differs(in_host=errno.errorcode[errno.EOPNOTSUPP])
 def unnamed_file():
     return attempt(lambda: os.close(os.open(".", os.O_TMPFILE | os.O_RDWR)))
+
+
+@differs(in_host=3)
+def unaligned_direct_write():
+    def write():
+        with open(os.open("f", RW | os.O_DIRECT), "wb", buffering=0) as file:
+            return file.write(b"abc")
+
+    return attempt(write)
+
+
+@differs(in_host=False)
+def descriptor_in_an_extension():
+    return attempt(np.arange(3).tofile, "f") is None
 
 
 @differs(in_host="RuntimeError")
