@@ -101,7 +101,7 @@ class HostMap(mmap.mmap):
 
     __setitem__, write, write_byte, move = map(_storing, ("__setitem__", "write", "write_byte", "move"))
 
-    def __iter__(self) -> Iterator[bytes]:
+    def __iter__(self) -> Iterator[Any]:
         # A real map yields strings of one byte.  A subclass would yield the integers of `__getitem__`.
         return (self[place : place + 1] for place in range(len(self)))
 
