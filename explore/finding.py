@@ -23,6 +23,7 @@ import msgspec
 
 from ..properties.graph_check import GraphCheck
 from ..properties.output import write_whole
+from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.tally import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.verdicts import indented
@@ -34,6 +35,7 @@ from ..sim.scenario import Scenario
 from .conditions import declared_conditions
 from .confirm import Confirmation, confirm
 from .crashes.script import Script
+from .explain.crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
@@ -71,6 +73,7 @@ class Finding(msgspec.Struct, frozen=True):
     confirmation: Confirmation
     graph_check: GraphCheck | None = None
     ext4: Ext4Check | None = None
+    crash_report: CrashReport | None = None
 
     @property
     def record(self) -> Record:
@@ -99,7 +102,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indented(["(no action is needed)"])
-        lines += graph_lines(self.graph_check) + ext4_lines(self.ext4)
+        lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         return lines
 
 
@@ -227,4 +230,5 @@ def found(
     draft.path.unlink(missing_ok=True)
     shrunk = msgspec.structs.replace(shrunk, record=retold(shrunk.record, scenario))
     ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
-    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4)
+    report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
+    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4, report)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.wording import counted
 from ..sim import codec
@@ -20,6 +21,7 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Inject, Schedule
 from ..sim.session import run
 from .catalog import refers_to
+from .explain.crashes import explain_crashes
 from .ext4_check import Ext4Check, ext4_lines
 from .finding import UNSHRUNK, compare_with_ext4
 from .retold import retold
@@ -35,6 +37,7 @@ class Saved(msgspec.Struct, frozen=True):
     record: Record
     stale: str | None = None
     ext4: Ext4Check | None = None
+    crash_report: CrashReport | None = None
 
     @property
     def shrunk(self) -> bool:
@@ -49,6 +52,7 @@ class Saved(msgspec.Struct, frozen=True):
             *failing_lines(self.record),
             f"Has failed before, and does so still: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
+            *crash_report_lines(self.crash_report),
             *ext4_lines(self.ext4),
             f"Replay:   killpoint replay {self.path}",
             f"Look:     killpoint replay {self.path} --html run.html",
@@ -90,4 +94,5 @@ def saved_failures(
                 return
             record = run(schedule, scenario)
             stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
-            yield Saved(path, record if record.failure is None else retold(record, scenario), stale, ext4)
+            report = explain_crashes(record, scenario, stop)
+            yield Saved(path, record if record.failure is None else retold(record, scenario), stale, ext4, report)

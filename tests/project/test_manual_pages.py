@@ -1,5 +1,6 @@
-"""The examples of the pages on pytest, nemeses, key compromise and the file system work when they are pasted into an empty folder."""
+"""The examples of the pages on pytest, nemeses, key compromise, the file system and crash reports work in an empty folder."""
 
+import json
 import os
 import re
 import shlex
@@ -57,6 +58,22 @@ def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell)
         done = shell(command)
         assert done.returncode == code
         assert [line for line in shown if line != "..." and line not in done.stdout] == []
+
+
+def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
+    page = "docs/crash-reports.md"
+    paste(page)
+    command, *shown = blocks(page, "console")[0].splitlines()
+    report = "\n".join(line for line in shown if line != "...")
+    found = shell(command.removeprefix("$ ")).stdout
+    assert report in found
+    replay = re.search(r"^Replay: +(.*)$", found, re.MULTILINE)[1]
+    assert report in shell(replay).stdout
+    (suggestion,) = json.loads(shell(f"{replay} --json").stdout)["crash_report"]["suggestions"]
+    assert suggestion["source"] == {"file": "store.py", "line": 9, "function": "main", "caller": None}
+    (fix,) = blocks(page, "py")
+    paste(page, fix.splitlines(keepends=True)[0], fix)
+    assert shell(command.removeprefix("$ ")).returncode == 0
 
 
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):

@@ -1,0 +1,97 @@
+"""Build the crash report of a failing run."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+
+from ...properties.history import Incident
+from ...report.crash_report import CrashReport, CrashSite, Suggestion
+from ...report.wording import counted
+from ...sim.authors import AuthorError
+from ...sim.debugging import ignoring_breakpoints
+from ...sim.fs.nodes import Node
+from ...sim.record import Record
+from ...sim.rerun import rerun
+from ...sim.scenario import Scenario
+from .files import compare
+from .observer import CrashObserver, ObservedCrash, Operation
+from .partial import partial_updates
+from .syncs import missing_syncs
+from .trials import OutOfRunsError, Trials
+
+__all__ = ["explain_crashes"]
+
+LIMIT = 10.0
+"""Seconds of real time after which no further trial begins."""
+
+CRASHES, LOST, FILES = 3, 4, 6
+"""The most crashes in a report, and the most lost calls and files for each."""
+
+
+def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> CrashReport | None:
+    """Describe the crashes of a failing run, and look for the missing steps.
+
+    Return None unless a crash struck at a disk operation, changed a file, or has a suggestion.  `stop` is asked before each trial.
+    Cost: one traced run, and up to `trials.RUNS` more.
+    """
+    crashed = any(isinstance(event, Incident) and event.kind in ("kill", "power-loss") for event in record.history)
+    if record.failure is None or not crashed or not record.statistics.disk_operations:
+        return None
+    observer = CrashObserver()
+    with ignoring_breakpoints():
+        try:
+            repeated = rerun(record.schedule, scenario, observer).digest == record.digest
+        except AuthorError:
+            repeated = False
+        if not repeated:
+            return CrashReport(note="The files after the crash are not shown, because a second run of the schedule differed.")
+        due = time.monotonic() + LIMIT
+        found, note = _suggest(observer.crashes, Trials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
+    blamed = {suggestion.host for suggestion in found}
+    crashes = [crash for crash in observer.crashes if crash.interrupted or crash.written != crash.left or crash.host in blamed]
+    if not crashes:
+        return None
+    shown = sorted(sorted(crashes, key=lambda crash: crash.host in blamed)[-CRASHES:], key=lambda crash: crash.number)
+    sites = tuple(_site(crash, [node for node in found.values() if node is not None]) for crash in shown)
+    return CrashReport(sites, len(crashes) - len(shown), tuple(found), note)
+
+
+def _suggest(crashes: Sequence[ObservedCrash], trials: Trials) -> tuple[dict[Suggestion, Node | None], str]:
+    """Return the confirmed suggestions with their files, and the reason if the search did not finish."""
+    found: dict[Suggestion, Node | None] = {}
+    try:
+        found.update(missing_syncs(crashes, trials))
+        for crash in reversed(crashes):
+            if not found:
+                found.update(partial_updates(crash, trials))
+    except OutOfRunsError:
+        return found, f"The search for a missing step stopped after {counted(trials.runs, 'run')}."
+    except AuthorError as error:
+        return found, f"The search for a missing step ended with an error: {error}"
+    return found, ""
+
+
+def _site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
+    lost = _lost(crash)
+    lost.sort(key=lambda operation: operation.node not in blamed)
+    listed = sorted(lost[:LOST], key=lambda operation: operation.boundary)
+    first = blamed or ([crash.interrupted.node] if crash.interrupted and crash.interrupted.node else [])
+    files = compare(crash.written, crash.left, first, [each.node for each in reversed(crash.operations) if each.node is not None])
+    return CrashSite(
+        host=crash.host,
+        kind=crash.kind,
+        time=crash.time,
+        before=crash.interrupted.call if crash.interrupted else None,
+        after=crash.operations[-1].call if crash.operations else None,
+        lost=tuple(operation.call for operation in listed),
+        more_lost=len(lost) - len(listed),
+        files=tuple(files[:FILES]),
+        more_files=len(files[FILES:]),
+    )
+
+
+def _lost(crash: ObservedCrash) -> list[Operation]:
+    units = crash.pending.units if crash.pending else []
+    lost = {(unit.source.boundary, unit.node) for place, unit in enumerate(units) if place not in crash.kept}
+    return [operation for operation in crash.operations if (operation.boundary, operation.node) in lost]

@@ -1,0 +1,102 @@
+"""Compare the files of a disk before and after a crash."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from ...report.crash_report import FileState
+from ...report.wording import counted
+from ...sim.disk import DiskImage
+from ...sim.fs.nodes import SECTOR, Directory, Inode, Node, Symlink, walk
+
+__all__ = ["Entry", "compare", "snapshot"]
+
+PREVIEW = 32
+"""The most bytes in a preview."""
+
+
+class Entry(NamedTuple):
+    """A copy of the state of one path.  The content of a symbolic link is its target."""
+
+    node: Node
+    kind: str
+    content: bytes
+    mode: int
+
+
+def snapshot(disk: DiskImage) -> dict[str, Entry]:
+    """Copy the files, links and directories that the program has made.  Cost: linear in the size of the disk."""
+    entries = {}
+    for path, node in walk(disk.root):
+        if isinstance(node, Inode):
+            entries[path] = Entry(node, "file", bytes(node.cached), node.mode)
+        elif isinstance(node, Symlink):
+            entries[path] = Entry(node, "symlink", node.target.encode(errors="backslashreplace"), node.mode)
+        elif isinstance(node, Directory) and node.explicit:
+            entries[path] = Entry(node, "directory", b"", node.mode)
+    return entries
+
+
+def compare(written: Mapping[str, Entry], left: Mapping[str, Entry], first: Sequence[Node], recent: Sequence[Node]) -> list[FileState]:
+    """Describe every path: those of the `first` nodes, then those that differ, then the others in the order of `recent`."""
+    ranks = {node: rank for rank, node in enumerate(dict.fromkeys(recent))}
+    parents = {path.rpartition("/")[0] for path in left}
+    rows = []
+    for path in {**written, **left}:
+        old, new = written.get(path), left.get(path)
+        nodes = [entry.node for entry in (old, new) if entry is not None]
+        state = _describe(path, old, new)
+        if state.difference or path not in parents:
+            rank = min(ranks.get(node, len(ranks)) for node in nodes)
+            rows.append(((not any(node in first for node in nodes), not state.difference, rank, new is None, path), state))
+    return [state for _, state in sorted(rows, key=lambda row: row[0])]
+
+
+def _describe(path: str, old: Entry | None, new: Entry | None) -> FileState:
+    written = len(old.content) if old is not None and old.kind == "file" else None
+    if new is None:
+        assert old is not None
+        return FileState(path, "missing", None, "", written, f"the program had {_summary(old)}")
+    start, differences = 0, []
+    if old is None:
+        differences.append("the program had removed or renamed it")
+    elif old.node is not new.node:
+        differences.append(f"an earlier {new.kind} of this name; the program had {_summary(old)}")
+    else:
+        if old.content != new.content:
+            start = _common_length(old.content, new.content)
+            differences.append(f"{_damage(old.content, new.content, start)}; the program had {_summary(old, start)}")
+        if old.mode != new.mode:
+            differences.append(f"mode {new.mode:o} instead of {old.mode:o}")
+    size = len(new.content) if new.kind == "file" else None
+    return FileState(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
+
+
+def _damage(written: bytes, left: bytes, start: int) -> str:
+    if start == len(left):
+        return "cut short" if left else "empty"
+    if start == len(written):
+        return "too long"
+    return f"{'differs' if any(left[start : (start // SECTOR + 1) * SECTOR]) else 'zeros'} from byte {start:,}"
+
+
+def _summary(entry: Entry, start: int = 0) -> str:
+    if entry.kind != "file":
+        return f"a {entry.kind}"
+    return f"{counted(len(entry.content), 'byte')} {_preview(entry.content, start)}".rstrip()
+
+
+def _preview(content: bytes, near: int) -> str:
+    """Quote a few bytes around the offset `near`, escaped as in a bytes literal."""
+    start = 0 if near < PREVIEW * 3 // 4 else near - PREVIEW // 4
+    part = content[start : start + PREVIEW]
+    while len(repr(part)) > PREVIEW * 2:
+        part = part[:-1]
+    return f"{'...' if start else ''}{repr(part)[1:]}{'...' if start + len(part) < len(content) else ''}" if content else ""
+
+
+def _common_length(one: bytes, other: bytes) -> int:
+    size = min(len(one), len(other))
+    sector = next((start for start in range(0, size, SECTOR) if one[start : start + SECTOR] != other[start : start + SECTOR]), size)
+    return next((offset for offset in range(sector, size) if one[offset] != other[offset]), size)

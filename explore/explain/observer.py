@@ -1,0 +1,248 @@
+"""Record the disk operations, outputs and crashes of a run, and optionally change the disk state that a crash leaves."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...report.crash_report import DiskCall, Source
+from ...sim.debugging import call_as_debugger
+from ...sim.disk import DiskImage
+from ...sim.faults import DiskLoss, DiskSwap
+from ...sim.fs.journal import Change
+from ...sim.fs.nodes import Inode, Node, put
+from ...sim.fs.power_loss import Pending
+from ...sim.fs.process import HostFiles
+from ...sim.machine import SimDisk
+from ...sim.rerun import Observer
+from ...sim.trace import TraceEvent
+from .files import Entry, snapshot
+from .sources import calling_frames, current_source
+
+if TYPE_CHECKING:
+    from ...sim.machine import Machine
+    from ...sim.world import World
+
+__all__ = ["WRITES", "CrashObserver", "Edit", "ObservedCrash", "Operation", "Output"]
+
+WRITES = ("write", "append", "truncate", "store")
+"""The disk operations that change the content of a file."""
+
+_READS = ("read", "list", "exists")
+_CALLS = {"append": "write", "remove": "unlink", "fsync_directory": "fsync", "list": "listdir", "exists": "stat", "store": "mmap store"}
+_ENTRANCES = (SimDisk.at_once.__code__, SimDisk._cross.__code__)
+_MAPPED = 1 << 16
+"""The largest mapped file that is copied before each store, in bytes.  The offset of a store is not known."""
+
+
+@dataclass(eq=False)
+class Operation:
+    """A disk operation of a host.
+
+    Attributes:
+        index: Its event's place in the trace.
+        boundary: Its ordinal among the host's disk operations.
+        node: The file or directory that it concerns.
+        length: The size of that file before the operation.
+        replaced: The bytes from `offset` on that it overwrote or cut off, or None if they are not known.
+        change: The change of names that it made.
+    """
+
+    name: str
+    call: DiskCall
+    index: int
+    boundary: int
+    incarnation: int
+    node: Node | None = None
+    offset: int = 0
+    length: int = 0
+    replaced: bytes | None = b""
+    change: Change | None = None
+
+    @property
+    def creates(self) -> bool:
+        """Whether it created its file.  A write of `host.disk` can."""
+        return self.change is not None and self.change.operation == "create"
+
+
+class Output(NamedTuple):
+    """Something that left a host and can be an acknowledgement.  It is `external` unless it stayed within the system."""
+
+    position: int
+    text: str
+    source: Source | None
+    external: bool
+
+
+@dataclass(eq=False)
+class ObservedCrash:
+    """A crash, with what the host did before it.  `pending` and `kept` are the unsynced units of a power loss and those that survived."""
+
+    number: int
+    host: str
+    kind: str
+    time: float
+    action: int
+    incarnation: int
+    interrupted: Operation | None
+    operations: list[Operation]
+    outputs: list[Output]
+    writing: list[Node]
+    written: Mapping[str, Entry] = field(default_factory=dict)
+    left: Mapping[str, Entry] = field(default_factory=dict)
+    pending: Pending | None = None
+    kept: set[int] = field(default_factory=set)
+    lengths: dict[Inode, int] = field(default_factory=dict)
+    """The lengths to which a power loss that keeps `zeros` fills the files."""
+
+
+class Edit(NamedTuple):
+    """A change of the disk state that one crash leaves.
+
+    Attributes:
+        keep: The places of units that survive in addition.
+        drop_from: The place from which no unit survives.
+        file: The boundary of an operation.  Its file gets `content`, or is removed if that is None.
+    """
+
+    keep: frozenset[int] = frozenset()
+    drop_from: int | None = None
+    file: int | None = None
+    content: bytes | None = None
+
+
+class CrashObserver(Observer):
+    """Collect the crashes of one run.  With `edits`, by the number of the crash, it changes them and copies no files."""
+
+    def __init__(self, edits: Mapping[int, Edit] | None = None) -> None:
+        self.crashes: list[ObservedCrash] = []
+        self._edits = edits
+        self._folder = Path.cwd().as_posix()
+        self._operations: defaultdict[str, list[Operation]] = defaultdict(list)
+        self._outputs: defaultdict[str, list[Output]] = defaultdict(list)
+
+    def begin(self, world: World) -> None:
+        """Ask to see each power loss before it changes the disk."""
+        world.choose_keep = lambda machine, keep: call_as_debugger(self._before_power_loss, machine, keep)
+
+    def event(self, world: World, event: TraceEvent) -> None:
+        """Record a disk operation, a crash or an output."""
+        machine = world.machines.get(event.host or "")
+        if machine is None:
+            return
+        if event.kind == "disk":
+            if event.detail["operation"] not in _READS:
+                self._attach_change(machine)
+                if (operation := self._current_operation(machine, event.index)) is not None:
+                    self._operations[machine.name].append(operation)
+        elif event.kind == "kill":
+            self._after_crash(machine, self._add_crash(machine, "kill"))
+        elif event.kind == "power-loss" and not _replaces_disk(world):
+            self._after_crash(machine, self.crashes[-1])
+        elif self._edits is None and self._operations[machine.name] and (output := _output(world, event)) is not None:
+            self._outputs[machine.name].append(Output(event.index, output[0], current_source(machine, self._folder), output[1]))
+
+    def _current_operation(self, machine: Machine, index: int) -> Operation | None:
+        """Return the disk operation that the host is in.  Its arguments are read from the stack, so that ordinary runs record nothing."""
+        frames = list(calling_frames())
+        frame = next((frame for frame in frames if frame.f_code in _ENTRANCES), None)
+        if frame is None or machine.world.running is not machine:
+            return None
+        arguments, disk = frame.f_locals, machine.disk
+        name, path, offset, node = arguments["operation"], arguments["path"], arguments["offset"], arguments.get("file")
+        call = _CALLS.get(name, name)
+        if any(frame.f_code is HostFiles.open_path.__code__ for frame in frames):
+            call = "open(O_CREAT)" if name == "create" else "open(O_TRUNC)"
+        source = current_source(machine, self._folder) if self._edits is None else None
+        operation = Operation(name, DiskCall(call, path, source), index, machine.disk_operations, machine.incarnation)
+        operation.node = node = disk.file(path) if node is None and name in (*WRITES, "fsync") and disk.exists(path) else node
+        if isinstance(node, Inode) and name in WRITES:
+            operation.length = len(node.cached)
+            operation.offset = offset = operation.length if name == "append" else offset
+            end = offset + len(arguments["data"]) if name in ("write", "append") else None
+            operation.replaced = None if name == "store" and operation.length > _MAPPED else bytes(node.cached[offset:end])
+        return operation
+
+    def _attach_change(self, machine: Machine) -> None:
+        """Give the host's last operation its change of names.  The event of an operation comes before its effect."""
+        for last in self._operations[machine.name][-1:]:
+            for change in reversed(machine.disk.journal.changes):
+                if change.boundary < last.boundary:
+                    break
+                if change.boundary == last.boundary and change.operation != "close":
+                    last.change, last.node = change, change.node
+
+    def _add_crash(self, machine: Machine, kind: str) -> ObservedCrash:
+        world, name, files = machine.world, machine.name, machine.files
+        self._attach_change(machine)
+        crash = ObservedCrash(
+            number=len(self.crashes),
+            host=name,
+            kind=kind,
+            time=world.now,
+            action=world.strike_action,
+            incarnation=machine.incarnation,
+            interrupted=self._current_operation(machine, world.index),
+            operations=list(self._operations[name]),
+            outputs=list(self._outputs[name]),
+            writing=[file.node for file in files.open.values() if file.writable] if files is not None and files.alive else [],
+        )
+        if self._edits is None:
+            crash.written = snapshot(machine.disk)
+        self.crashes.append(crash)
+        return crash
+
+    def _before_power_loss(self, machine: Machine, keep: str) -> str:
+        if _replaces_disk(machine.world):
+            return keep
+        machine.disk.absorb_stores(unmap=True)  # as the power loss is about to, so that the places of the units are the same
+        crash = self._add_crash(machine, "power-loss")
+        crash.pending = pending = machine.disk.unsynced()
+        crash.kept = pending.select(keep)
+        edit = (self._edits or {}).get(crash.number)
+        if edit is None or edit.file is not None:
+            return keep
+        if keep.startswith("zeros") and not pending.ext4 and edit.drop_from is None:
+            crash.lengths = {inode: len(inode.cached) for inode in pending.files}
+        places = sorted(place for place in crash.kept | edit.keep if edit.drop_from is None or place < edit.drop_from)
+        return f"units:{','.join(map(str, places))}"
+
+    def _after_crash(self, machine: Machine, crash: ObservedCrash) -> None:
+        if self._edits is None:
+            crash.left = crash.written if crash.pending is None else snapshot(machine.disk)
+            return
+        for inode, length in crash.lengths.items():
+            put(inode.cached, length, None)
+            put(inode.durable, length, None)
+        edit = self._edits.get(crash.number, Edit())
+        for operation in crash.operations:
+            if operation.boundary == edit.file and isinstance(operation.node, Inode):
+                _replace_file(machine.disk, operation.node, edit.content)
+
+
+def _replace_file(disk: DiskImage, inode: Inode, content: bytes | None) -> None:
+    disk.absorb_stores(unmap=True)
+    if content is not None:
+        inode.cached, inode.durable, inode.pending = bytearray(content), bytearray(content), []
+        return
+    for path, node in disk.named().items():
+        if node is inode:
+            disk.remove(path)
+
+
+def _replaces_disk(world: World) -> bool:
+    return isinstance(world.striking, DiskLoss | DiskSwap)
+
+
+def _output(world: World, event: TraceEvent) -> tuple[str, bool] | None:
+    """Return the name of an output and whether it leaves the system, or None for any other event."""
+    if event.kind == "send":
+        return f"the message to {event.detail['to']}", event.detail["to"] not in world.system
+    if event.kind == "log" and event.detail["level"] == "print":
+        return "the print", True
+    if event.kind == "complete":
+        return "the end of the operation", True
+    return ("the observation", False) if event.kind == "observe" else None
