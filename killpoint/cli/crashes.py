@@ -376,7 +376,7 @@ class _Survey:
             plain = msgspec.to_builtins(violation)
             if finding is not None and finding.record.failure is not None:
                 plain |= {**as_plain(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
-                plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4}
+                plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4, "crash_report": finding.crash_report}
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)

@@ -330,6 +330,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | Saved) -> dict[str, o
     assert verdict is not None
     common = {**as_plain(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
     common["ext4"] = finding.ext4
+    common["crash_report"] = finding.crash_report
     if isinstance(finding, Saved):
         return {**common, "found_at": None}
     return {

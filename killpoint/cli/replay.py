@@ -7,7 +7,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..debugger import NoStopError, host_breakpoints
+from ..explore.explain.crashes import explain_crashes
 from ..properties.verdict import Status
+from ..report.crash_report import crash_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..report.wording import instant
 from ..run import Run, end_of, parse_time, read, reference_from
@@ -130,7 +132,8 @@ def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: boo
     elif unknown:
         # The first violation stops a run; what the others would have said is no news then.
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
-    return [*lines, *failing_lines(record), _comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
+    lines += [*failing_lines(record), *crash_report_lines(explain_crashes(record, replayed.scenario))]
+    return [*lines, _comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
 def _comparison(replayed: Run, *, variant: bool) -> str:
@@ -157,6 +160,7 @@ def _document(replayed: Run) -> dict[str, object]:
         "digest": replayed.digest,
         "ended": replayed.record.ended,
         "failure": None if failure is None else as_plain(failure),
+        "crash_report": explain_crashes(replayed.record, replayed.scenario),
         "verdicts": [as_plain(verdict) for verdict in replayed.verdicts],
         "strikes": replayed.record.strikes,
         "operations": list(replayed.operations),

@@ -16,9 +16,11 @@ from types import TracebackType
 from typing import Any, Self
 
 from ..explore.catalog import reference_to
+from ..explore.explain.crashes import explain_crashes
 from ..explore.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
+from ..report.crash_report import crash_report_lines
 from ..report.text import failing_lines, run_lines, strike_text
 from ..run import Run
 from ..sim.debugging import ignoring_breakpoints
@@ -540,9 +542,11 @@ class Cluster:
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
+            report = None
             if self._saves and is_final_attempt():
                 self.save(path)
-            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *_commands(path)]
+                report = explain_crashes(record, self.scenario)
+            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *crash_report_lines(report), *_commands(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 

@@ -9,11 +9,13 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
+from ..explore.explain.crashes import explain_crashes
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found, save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.retold import retold
 from ..explore.shrink import Shrinker
+from ..report.crash_report import crash_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, schedule_lines
 from ..sim.record import Record
 from .config import Config
@@ -42,7 +44,7 @@ def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, a
 def report_run(kind: type[BaseMachine], config: Config, record: Record, path: Path, heading: str, again: str = "") -> PropertyFailedError:
     """Describe a failing run that is saved in `path`."""
     lines = [*failing_lines(record), f"{heading}: {path}; {conditions_text(record, seed=False)}:"]
-    lines += [*run_lines(retold(record, kind.scenario)), *ext4_lines(compare_with_ext4(record, kind.scenario))]
+    lines += [*run_lines(retold(record, kind.scenario)), *_disk_lines(record, kind)]
     lines += _commands(config, path, again)
     return PropertyFailedError(lines, path, config.options.replay_command(path), kind.scenario, record)
 
@@ -66,12 +68,16 @@ def report_steps(
     else:
         schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
     if violated and isinstance(run, Record):
-        schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + ext4_lines(compare_with_ext4(run, kind.scenario))
+        schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + _disk_lines(run, kind)
         lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *_commands(config, path, again)]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)
     error.add_note("\n".join([*schedule, *_commands(config, path, again)]))
     config.options.notes.update(schedule=str(path), replay=replay)
     return error
+
+
+def _disk_lines(record: Record, kind: type[BaseMachine]) -> list[str]:
+    return crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
 
 
 def _commands(config: Config, path: Path, again: str) -> list[str]:
