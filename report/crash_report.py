@@ -101,7 +101,7 @@ def crash_report_lines(report: CrashReport | None) -> list[str]:
     lines = [f"Crashes that are not shown here: {report.more_crashes:,}."] if report.more_crashes else []
     for crash in report.crashes:
         lines += _site_lines(crash)
-    several = len({each.host for each in (*report.crashes, *report.suggestions)}) > 1
+    several = len({each.host for each in report.crashes} | {each.host for each in report.suggestions}) > 1
     for each in report.suggestions:
         lines += [f"Cause{f' on {each.host}' if several else ''}: {each.problem}.", f"    Fix: {each.fix}."]
     return [clean(line, 600) for line in (*lines, report.note) if line]
@@ -117,7 +117,7 @@ def _site_lines(crash: CrashSite) -> list[str]:
     lines += [f"    lost: {counted(crash.more_lost, 'more call')}"] if crash.more_lost else []
     lines.append("Files after the crash:" if crash.files else "Files after the crash: none.")
     rows = [(clean(file.path, 80), _size_text(file), file) for file in crash.files]
-    paths, sizes = (max((len(row[column]) for row in rows), default=0) for column in (0, 1))
+    paths, sizes = max((len(row[0]) for row in rows), default=0), max((len(row[1]) for row in rows), default=0)
     for path, size, file in rows:
         cells = path.ljust(paths), size.ljust(sizes), file.preview, f"({file.difference})" if file.difference else ""
         lines.append(f"    {'  '.join(filter(None, cells))}".rstrip())

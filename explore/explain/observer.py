@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import threading
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -120,7 +122,7 @@ class CrashObserver(Observer):
     def __init__(self, edits: Mapping[int, Edit] | None = None) -> None:
         self.crashes: list[ObservedCrash] = []
         self._edits = edits
-        self._folder = Path.cwd().as_posix()
+        self._source = partial(current_source, folder=Path.cwd().as_posix(), driver=threading.get_ident())
         self._operations: defaultdict[str, list[Operation]] = defaultdict(list)
         self._outputs: defaultdict[str, list[Output]] = defaultdict(list)
 
@@ -143,7 +145,7 @@ class CrashObserver(Observer):
         elif event.kind == "power-loss" and not _replaces_disk(world):
             self._after_crash(machine, self.crashes[-1])
         elif self._edits is None and self._operations[machine.name] and (output := _output(world, event)) is not None:
-            self._outputs[machine.name].append(Output(event.index, output[0], current_source(machine, self._folder), output[1]))
+            self._outputs[machine.name].append(Output(event.index, output[0], self._source(machine), output[1]))
 
     def _current_operation(self, machine: Machine, index: int) -> Operation | None:
         """Return the disk operation that the host is in.  Its arguments are read from the stack, so that ordinary runs record nothing."""
@@ -156,7 +158,9 @@ class CrashObserver(Observer):
         call = _CALLS.get(name, name)
         if any(frame.f_code is HostFiles.open_path.__code__ for frame in frames):
             call = "open(O_CREAT)" if name == "create" else "open(O_TRUNC)"
-        source = current_source(machine, self._folder) if self._edits is None else None
+        if node is not None and not (disk.exists(path) and disk.file(path) is node):  # renamed since it was opened
+            path = next((each for each, inode in disk.named().items() if inode is node), path)
+        source = self._source(machine) if self._edits is None else None
         operation = Operation(name, DiskCall(call, path, source), index, machine.disk_operations, machine.incarnation)
         operation.node = node = disk.file(path) if node is None and name in (*WRITES, "fsync") and disk.exists(path) else node
         if isinstance(node, Inode) and name in WRITES:

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 import sys
+import traceback
 from collections.abc import Iterator
+from itertools import takewhile
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
+
+import trio
 
 from ...report.crash_report import Source
 from ...sim.frames import is_program
 from ...sim.interpose import threads
 from ...sim.stacks import running_stack
+from ...sim.trio_driver import Engine
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -20,6 +26,7 @@ if TYPE_CHECKING:
 __all__ = ["calling_frames", "current_source"]
 
 _INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
+_RUN_SYNC = inspect.unwrap(trio.to_thread.run_sync).__code__
 _ROOTS = Path(__file__).parents[2], Path(__file__).resolve().parents[2]
 _OURS = tuple(f"{root.as_posix()}/{name}/" for root in _ROOTS for name in ("explore", "properties", "report", "testing"))
 """Killpoint's folders that `is_program` accepts.  The bundled systems are not among them, because they are programs under test."""
@@ -33,29 +40,37 @@ def calling_frames() -> Iterator[FrameType]:
         frame = frame.f_back
 
 
-def current_source(machine: Machine, folder: str) -> Source | None:
-    """Return the innermost line of the running host that is outside Killpoint and the standard library.  Paths are relative to `folder`."""
+def current_source(machine: Machine, folder: str, driver: int) -> Source | None:
+    """Return the innermost line of the running host that is outside Killpoint and the standard library.
+
+    Paths are relative to `folder`.  `driver` identifies the thread that drives the world.
+    """
     if machine.world.running is not machine:
         return None
     stack = running_stack()
-    frames = [*_waiting_frames(machine), *(entry.frame for entry in (stack.entries if stack else ()))]
-    frames = [frame for frame in frames if is_program(frame.f_code.co_filename) and not frame.f_code.co_filename.startswith(_OURS)]
+    frames = [*_waiting_frames(machine, driver), *(entry.frame for entry in (stack.entries if stack else ()))]
+    frames = [frame for frame in frames if _is_users(frame)]
     if not frames:
         return None
     own = next((frame for frame in reversed(frames) if not _INSTALLED.match(frame.f_code.co_filename)), frames[-1])
     return _source(frames[-1], folder, None if own is frames[-1] else _source(own, folder))
 
 
-def _waiting_frames(machine: Machine) -> list[FrameType]:
+def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
     """Return the frames of the task that waits for this thread.  A thread of `trio.Path`, for one, runs no line of the program."""
     if threads.current() is None or machine.engine is None:
         return []
-    here = set(calling_frames())
-    for task in machine.engine.tasks():
-        frames = [frame for frame, _ in task.iter_await_frames()]
-        if any(not here.isdisjoint(threads.frames_awaited_by(frame)) for frame in frames):
-            return frames
-    return []
+    # Until the thread first blocks, its task is still on the stack of the thread that drives the world.
+    driving = (frame for frame, _ in traceback.walk_stack(sys._current_frames()[driver]))
+    stacks = [list(takewhile(lambda frame: frame.f_code is not Engine.slice.__code__, driving))[::-1]]
+    if not any(map(_is_users, stacks[0])):
+        stacks = [[frame for frame, _ in task.iter_await_frames()] for task in machine.engine.tasks()]
+        stacks = [frames for frames in stacks if any(frame.f_code is _RUN_SYNC for frame in frames)]
+    return stacks[0] if len(stacks) == 1 else []
+
+
+def _is_users(frame: FrameType) -> bool:
+    return is_program(frame.f_code.co_filename) and not frame.f_code.co_filename.startswith(_OURS)
 
 
 def _source(frame: FrameType, folder: str, caller: Source | None = None) -> Source:

@@ -143,10 +143,10 @@ def _suggestion(sync: _Sync, before: str) -> Suggestion:
         folder = sync.node.path() or "."
         name = "creation" if operation.creates else _name(operation)
         problem = f"no fsync of the directory after the {name} of {path}{place_text(source)}, {before}"
-        fix = f"between the two, fsync the directory that holds {path.rpartition(' -> ')[2] if name != 'symlink' else 'the link'}"
+        fix = f"right after the {name}, fsync the directory that holds {path.rpartition(' -> ')[2] if name != 'symlink' else 'the link'}"
         return Suggestion("fsync-directory", host, folder, source, problem, fix)
     problem = f"no fsync of {path} after the {_name(operation)}{place_text(source)}, {before}"
-    return Suggestion("fsync-file", host, path, source, problem, f"between the two, flush and fsync {path}")
+    return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name(operation)}, flush and fsync {path}")
 
 
 def _name(operation: Operation) -> str:

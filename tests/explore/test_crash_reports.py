@@ -133,6 +133,12 @@ def test_a_call_in_a_thread_of_trio_gets_the_line_that_awaits_it(reports):
     assert problems(found) == {"no fsync of part before the rename at app.py:11"}
 
 
+def test_a_file_that_was_renamed_while_open_has_its_new_name(reports):
+    main = 'file = open("part", "w"); os.rename("part", "log"); sync(".")\nfile.write("new"); file.flush()\nprint("done")'
+    found = reports(main, 'not printed or read("log") == "new"', keeps=["none"])
+    assert problems(found) == {"no fsync of log after the write at app.py:11, before the print at app.py:12"}
+
+
 def test_a_line_of_an_installed_package_comes_with_the_line_that_called_it(reports, tmp_path, monkeypatch):
     (folder := tmp_path / "site-packages").mkdir()
     (folder / "hasty_saver.py").write_text('import os\ndef move():\n    os.replace("part", "state")\n')
