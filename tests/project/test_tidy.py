@@ -249,6 +249,8 @@ ALLOWED = {
     ("explore/pools.py", "threading"): "looks after processes, each of which has its own simulations",
     ("properties/readers/roles.py", "datetime"): "reads the times that a file has",
     ("explore/finding.py", "time"): "how long shrinking took is told to people and is part of no result",
+    ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
+    ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",
 }
 REPEATABLE = ("sim", "properties", "model", "explore")
 
