@@ -36,8 +36,9 @@ def test_explore_finds_a_failure_that_replays_from_another_folder_and_shrinks(
 def test_explore_does_not_pass_a_script_whose_end_no_fault_reaches(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("slow", UNFINISHED)
     assert main(["explore", "slow.py", "--examples", "3"]) == 2
-    assert "No operation was called" not in capsys.readouterr().out
-    assert "Unknown: main() had not returned" in capsys.readouterr().out
+    printed = capsys.readouterr().out
+    assert "No operation was called" not in printed
+    assert "Unknown: main() had not returned" in printed
     assert main(["explore", "slow.py", "--examples", "3", "--results", "found.db"]) == 3
     assert main(["explore", "slow.py", "--nemesis", "poisson"]) == 3
 
