@@ -14,8 +14,8 @@ from multiprocessing import get_context
 from resource import RUSAGE_CHILDREN, RUSAGE_SELF, getrusage
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.crashes.crash import Outcome
-from killpoint.explore.crashes.survey import Survey
+from killpoint.explore.crashes.points import Outcome
+from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 from killpoint.properties.history import Value
 from killpoint.sim.watchdog import watchdog

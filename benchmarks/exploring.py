@@ -23,8 +23,8 @@ from rich.console import Console
 from rich.table import Table
 
 from killpoint import Call, Client, Host, Scenario, Schedule, operation, unique
-from killpoint.explore.batch import Campaign, run_for_parent
-from killpoint.explore.pools import processes
+from killpoint.explore.campaign.batch import Campaign, run_for_parent
+from killpoint.explore.campaign.executors import processes
 from killpoint.properties import Complete, Linearizable, Register
 from killpoint.properties.garbage import settled
 from killpoint.sim.session import run

@@ -38,7 +38,7 @@ from killpoint.explore.catalog import find_scenario, reference_to
 from killpoint.explore.finding import LIMIT
 from killpoint.explore.generate import crossings, generate
 from killpoint.explore.shrink import Shrinker
-from killpoint.explore.size import READABLE
+from killpoint.explore.shrink.ordering import READABLE
 from killpoint.properties.output import write_whole
 from killpoint.sim import codec
 from killpoint.sim.record import Record

@@ -32,17 +32,17 @@ from ..sim import codec
 from ..sim.mix import drawn
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from .annotated_run import retold
+from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
-from .confirm import Confirmation, confirm
 from .crashes.script import Script
+from .determinism.confirm import Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
 from .nemeses.selection import requested
-from .patience import seconds_in
-from .retold import retold
-from .shrink import Shrinker, Shrunk
+from .shrink.shrinker import Shrinker, Shrunk
 from .stale import strike_notes
 
 __all__ = ["UNSHRUNK", "Finding", "being_shrunk", "compare_with_ext4", "encode_run", "expected", "file_name", "found", "limit"]

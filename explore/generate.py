@@ -1,7 +1,7 @@
 """Generate numbered schedules.  `killpoint explore`, pytest and `killpoint.sample` all use `generate`.
 
 A schedule first draws its swarm configuration (`nemeses/swarm.py`).  Then a nemesis draws its actions.  The nemeses aim at the injection
-points and use the failover time that a few calibration runs have measured (`census.py`).
+points and use the failover time that a few calibration runs have measured (`calibration.py`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from weakref import WeakKeyDictionary
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule
-from .census import RUNS, Crossing, Replacement, replacement, watch
+from .arguments import pooled, pooled_for
+from .calibration import RUNS, Crossing, Replacement, replacement, watch
 from .crashes.script import Script
 from .crashes.script_schedules import draw_schedule, refuse_nemesis
 from .nemeses.base import Nemesis, NemesisLike
@@ -24,7 +25,6 @@ from .nemeses.context import MAX_ACTIONS, Context, fault_mix
 from .nemeses.default import DEFAULT, DEFAULT_WITHOUT_REWRITES, ONE_IN
 from .nemeses.kinds import with_tag
 from .nemeses.selection import THEFT, requested, select
-from .pool import pooled, pooled_for
 
 __all__ = [
     "MAX_ACTIONS",

@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from hypothesis import strategies as st
 
+from .explore.arguments import pooled
 from .explore.catalog import reference_to
 from .explore.generate import Generated, check_nemesis, generate_named
 from .explore.nemeses.base import NemesisLike
-from .explore.pool import pooled
 from .properties.history import Value
 from .sim.scenario import Scenario, ScenarioError
 from .sim.schedule import Noise, Schedule

@@ -1,7 +1,8 @@
 """Judging that takes long is told of while it goes on, and can be ended.
 
 Nothing here reads a clock, since properties are asked in the middle of a run.  Whoever wants to tell somebody, or to set a limit, sets
-`watching.listener`, looks at the time himself, and ends a judgement by raising `Interrupted` in it (see `explore/patience.py`).
+`watching.listener`, looks at the time himself, and ends a judgement by raising `Interrupted` in it (see
+`explore/campaign/check_timeout.py`).
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from typing import IO
 
 import trio
 
-from ..explore.confirm import fresh_environment
+from ..explore.determinism.confirm import fresh_environment
 from ..properties.history import Value
 from ..sim.aim import Armed
 from ..sim.disk_trouble import DiskTroubles

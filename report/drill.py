@@ -1,6 +1,6 @@
 """What a drill found, as plain data.
 
-Its text, Markdown, page and journal are all made from a `DrillReport`, so they cannot disagree.  `explore/drills/judge.py` makes it from
+Its text, Markdown, page and journal are all made from a `DrillReport`, so they cannot disagree.  `explore/drills/evaluate.py` makes it from
 the record of a run.
 """
 

@@ -10,9 +10,9 @@ import msgspec
 from ...report.crashes import Coverage
 from ...sim.disk_states import COUNTLESS
 from ...sim.record import Record
-from ..sources import Source
-from .crash import KILL, KINDS, POWER_LOSS, Crash, Outcome, Point
-from .left import Remains, Sampling
+from ..campaign.sources import Source
+from .dedupe import Remains, Sampling
+from .points import KILL, KINDS, POWER_LOSS, Crash, Outcome, Point
 
 if TYPE_CHECKING:
     from ...sim.disk_contents import Contents

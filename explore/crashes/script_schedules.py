@@ -19,9 +19,9 @@ from ...sim.mix import AT_ONCE, drawn
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Boundary, Inject, Schedule
-from .crash import Point
+from .baseline import Trunk
+from .points import Point
 from .script import ENDED, Script
-from .trunk import Trunk
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -16,11 +16,11 @@ from ...sim.authors import AuthorError, told
 from ...sim.schedule import Schedule
 from ...sim.session import run
 from ...sim.watchdog import watchdog
+from ..campaign.sources import LoadedSources, Source
 from ..catalog import find_scenario
 from ..finding import encode_run
-from ..sources import LoadedSources, Source
-from .crash import KINDS, Crash, Outcome
-from .survey import Crossed, Survey, judged, schedule_with, thinned
+from .points import KINDS, Crash, Outcome
+from .sweep import Crossed, Survey, judged, schedule_with, thinned
 from .workload import workload
 
 __all__ = ["Asked", "Begun", "Broken", "Ended", "Told", "decode", "rerun", "serve"]

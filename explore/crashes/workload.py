@@ -18,9 +18,9 @@ from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import pooled
-from .branches import within_sqlite
-from .crash import Point
-from .trunk import Trunk
+from .baseline import Trunk
+from .fork import within_sqlite
+from .points import Point
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

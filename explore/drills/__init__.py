@@ -1,15 +1,16 @@
 """Drills: planned failures of any scenario, with a verdict and a report.
 
 A drill is steady load, one injected failure, the degraded mode that is expected, and the recovery.  `drill.py` says what one is,
-`signs.py` how a mode is seen, `plan.py` makes its schedule, `judge.py` its report out of the record of the run, and `conduct.py` goes
+`expectations.py` how a mode is seen, `plan.py` makes its schedule, `evaluate.py` its report out of the record of the run, and `runner.py`
+goes
 through several.  Who runs the schedule, simulated or on real processes, is passed in.
 """
 
-from .conduct import Ended, Runner, conduct, simulated
 from .drill import Drill, DrillError, drills_of, node_crash, partition
-from .judge import judged
+from .evaluate import judged
+from .expectations import Scene, Sighting, Sign, ends, observes
 from .plan import planned
-from .signs import Scene, Sighting, Sign, ends, observes
+from .runner import Ended, Runner, conduct, simulated
 
 __all__ = [
     "Drill",

@@ -19,7 +19,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action
 from ..catalog import find_scenario
-from .signs import Sign, observes
+from .expectations import Sign, observes
 
 __all__ = ["Drill", "DrillError", "Question", "drills_of", "node_crash", "partition", "staged"]
 

@@ -19,7 +19,7 @@ from ...sim.network import LATENCY
 from ...sim.packets import Delay
 from ...sim.partition_faults import Partition
 from ...sim.schedule import Action, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import built_in
 from .context import Context
 from .plans import Intent, Plan, sort_steps

@@ -13,7 +13,7 @@ from random import Random
 import msgspec
 
 from ...sim.schedule import Action, Call, Noise
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context
 

@@ -16,7 +16,7 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ...sim.validation import validated
-from ..census import Crossing, Replacement
+from ..calibration import Crossing, Replacement
 from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement

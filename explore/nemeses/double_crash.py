@@ -19,7 +19,7 @@ from ...sim.aim import UNSYNCED
 from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE, drawn
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context
 

@@ -23,7 +23,7 @@ import msgspec
 from ...sim.fault import Fault
 from ...sim.mix import AT_ONCE, Cast, drawn, target_of
 from ...sim.schedule import Action, Call, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, tags_of

@@ -11,7 +11,7 @@ from random import Random
 
 from ...sim.packets import Duplicate, Reorder
 from ...sim.schedule import Action, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import BACKGROUND, built_in
 from .context import Context
 

@@ -21,7 +21,7 @@ from ...sim.fault import ANY, Fault
 from ...sim.faults import Pause
 from ...sim.mix import AT_ONCE, Cast, drawn
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..census import Crossing, Replacement, log_uniform
+from ..calibration import Crossing, Replacement, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag

@@ -13,7 +13,7 @@ from random import Random
 from ...sim.fault import Fault
 from ...sim.mix import Cast, drawn
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..census import Crossing, choose, log_uniform
+from ..calibration import Crossing, choose, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim

@@ -18,7 +18,7 @@ from random import Random
 from ...sim.fault import ANY, Fault
 from ...sim.mix import AT_ONCE, Cast, drawn
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..census import Crossing, choose, log_uniform
+from ..calibration import Crossing, choose, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag

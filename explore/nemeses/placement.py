@@ -11,7 +11,7 @@ from ...sim.fault import ANY, Fault
 from ...sim.faults import Pause, PowerLoss
 from ...sim.mix import Cast
 from ...sim.schedule import Boundary, Inject
-from ..census import choose
+from ..calibration import choose
 from .swarm import Swarm
 
 __all__ = ["Placement"]

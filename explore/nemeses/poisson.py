@@ -10,7 +10,7 @@ from ...sim.fault import Fault
 from ...sim.faults import CompromiseKey
 from ...sim.mix import AT_ONCE, drawn
 from ...sim.schedule import Action
-from ..census import choose, log_uniform
+from ..calibration import choose, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import aim

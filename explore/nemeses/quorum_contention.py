@@ -13,7 +13,7 @@ from random import Random
 
 from ...sim.packets import Duplicate, PartialBroadcast
 from ...sim.schedule import Action, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import BACKGROUND, built_in
 from .context import Context
 from .plans import Intent, Plan

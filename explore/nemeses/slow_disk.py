@@ -12,7 +12,7 @@ from random import Random
 
 from ...sim.disk_faults import SlowDisk
 from ...sim.schedule import Action, Inject
-from ..census import log_uniform
+from ..calibration import log_uniform
 from .base import BACKGROUND, built_in
 from .context import Context
 

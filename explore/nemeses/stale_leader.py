@@ -23,7 +23,7 @@ from ...sim.fault import ANY, Fault
 from ...sim.faults import Partition
 from ...sim.mix import Cast, drawn
 from ...sim.schedule import Action, Boundary, Inject
-from ..census import Replacement, log_uniform
+from ..calibration import Replacement, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag

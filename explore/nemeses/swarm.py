@@ -11,7 +11,7 @@ from random import Random
 
 from ...sim.scenario import OperationSpec
 from ...sim.schedule import Noise
-from ..census import Crossing, log_uniform
+from ..calibration import Crossing, log_uniform
 from .kinds import Kind
 
 __all__ = ["SLOW_NETWORK", "Swarm", "draw_noise"]

@@ -19,8 +19,8 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from types import FrameType
 
-from ..explore.alarm import ticking
-from ..explore.patience import Patience, listening, longest
+from ..explore.campaign.check_timeout import Patience, listening, longest
+from ..explore.campaign.sampling_timer import ticking
 from ..properties.garbage import settled
 from ..properties.patience import watching
 from ..sim.authors import AuthorError

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..explore.results import Results, ResultsError
+from ..explore.campaign.results import Results, ResultsError
 from ..properties.output import write_whole
 from ..report.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
 from ..report.summary import summary_table

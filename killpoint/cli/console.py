@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
-from ..explore.patience import Patience, listening
+from ..explore.campaign.check_timeout import Patience, listening
 from ..properties.verdict import Status, Verdict
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
 

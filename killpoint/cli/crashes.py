@@ -17,12 +17,12 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
-from ..explore.crashes.crash import KILL, KINDS, POWER_LOSS, Crash, Outcome
+from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, Outcome
 from ..explore.crashes.reasons import pattern_of
+from ..explore.crashes.results import DETAILED, Tally, Violation, keep, kept
 from ..explore.crashes.script import ENDED, Script
 from ..explore.crashes.script_schedules import UNFINISHED
-from ..explore.crashes.survey import schedule_with, state_limit
-from ..explore.crashes.tally import DETAILED, Tally, Violation, keep, kept
+from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save

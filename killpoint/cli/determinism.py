@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.catalog import with_faults
-from ..explore.determinism import WorkerError, check_determinism
-from ..explore.divergence import divergence_lines
+from ..explore.determinism.compare import WorkerError, check_determinism
+from ..explore.determinism.report import divergence_lines
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
 from .console import Pulse, print_json, progress_bar, show
 from .interrupt import Interruptible

@@ -13,9 +13,9 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
-from ..explore.drills.conduct import Ended, StoppedError, conduct, simulated
 from ..explore.drills.drill import Drill, DrillError, chosen, drills_of, staged
 from ..explore.drills.plan import planned
+from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
 from ..properties.output import write_whole
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status

@@ -17,15 +17,15 @@ from pathlib import Path
 
 from rich.progress import Progress
 
-from ..explore.campaign import search
+from ..explore.campaign.coverage import Novelty
+from ..explore.campaign.loop import search
+from ..explore.campaign.preflight import pointless
+from ..explore.campaign.profiler import why_slow
+from ..explore.campaign.regressions import Saved, saved_failures
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED, is_unfinished
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
-from ..explore.novelty import Novelty
-from ..explore.pointless import pointless
-from ..explore.sampling import why_slow
-from ..explore.saved import Saved, saved_failures
 from ..properties.patience import watching
 from ..properties.verdict import Status
 from ..report.summary import summary_table

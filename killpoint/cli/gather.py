@@ -10,10 +10,10 @@ from argparse import Namespace
 from collections import Counter
 from contextlib import AbstractContextManager
 
-from ..explore.batch import Batch, Campaign
-from ..explore.pools import Pool, cluster, processes
-from ..explore.results import Results
-from ..explore.sampling import why_slow
+from ..explore.campaign.batch import Batch, Campaign
+from ..explore.campaign.executors import Pool, cluster, processes
+from ..explore.campaign.profiler import why_slow
+from ..explore.campaign.results import Results
 from ..properties.verdict import Status
 from ..report.wording import counted
 from ..sim.scenario import Scenario

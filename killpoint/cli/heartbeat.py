@@ -7,9 +7,9 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from ..explore.alarm import ticking
-from ..explore.patience import BRIEF, LONGEST, Patience, listening, longest
-from ..explore.sampling import Sampler
+from ..explore.campaign.check_timeout import BRIEF, LONGEST, Patience, listening, longest
+from ..explore.campaign.profiler import Sampler
+from ..explore.campaign.sampling_timer import ticking
 from .arguments import UsageError
 from .console import open_aside, tell
 

@@ -11,7 +11,7 @@ from rich.progress import Progress
 
 from ..explore import shrink
 from ..explore.finding import found, limit, next_step
-from ..explore.shrink import Shrinker
+from ..explore.shrink.shrinker import Shrinker
 from ..report.text import action_text
 from ..report.wording import counted
 from ..run import load

@@ -1,7 +1,8 @@
 """A campaign on several processes, with the same outcome as on one.
 
 The n-th schedule depends on the seed and on n only, so processes run a few in a row each and say what they counted
-(`explore/batch.py`), on this machine or in a cluster (`explore/pools.py`).  For a campaign that ends with the first failure, results are
+(`explore/campaign/batch.py`), on this machine or in a cluster (`explore/campaign/executors.py`).  For a campaign that ends with the first
+failure, results are
 taken in the order of the schedules.  One that fails, or that ends in an error, is not told at all: whoever asked runs it again, as a single
 process would have, and so it is the first failure that is found, however many processes there are.
 """
@@ -17,8 +18,8 @@ from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import contextmanager
 from typing import TypeAlias
 
-from ..explore.batch import Batch, Campaign
-from ..explore.pools import Pool, processes
+from ..explore.campaign.batch import Batch, Campaign
+from ..explore.campaign.executors import Pool, processes
 from ..report.tally import Tally
 from .console import tell
 

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, ClassVar
 from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
-from ..explore.determinism import check_determinism
-from ..explore.divergence import divergence_lines
+from ..explore.campaign.check_timeout import Patience, listening, longest
+from ..explore.determinism.compare import check_determinism
+from ..explore.determinism.report import divergence_lines
 from ..explore.options import current
-from ..explore.patience import Patience, listening, longest
 from ..report.wording import clean
 from ..sim.authors import AuthorError
 from ..sim.record import Record

@@ -9,7 +9,7 @@ from typing import Any
 
 from hypothesis.statistics import describe_statistics
 
-from ..explore.novelty import Novelty
+from ..explore.campaign.coverage import Novelty
 from ..report.tally import Tally
 from ..report.wording import counted
 from ..sim.record import Record

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
+from ..explore.campaign.regressions import applies_under
 from ..explore.catalog import refers_to
 from ..explore.finding import UNSHRUNK, save
-from ..explore.saved import applies_under
 from ..explore.stale import stale_warning
 from ..sim import codec
 from ..sim.fs.models import EXT4

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
+from ..explore.annotated_run import retold
 from ..explore.explain.crashes import explain_crashes
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found, save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
-from ..explore.retold import retold
-from ..explore.shrink import Shrinker
+from ..explore.shrink.shrinker import Shrinker
 from ..report.crash_report import crash_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, schedule_lines
 from ..sim.record import Record

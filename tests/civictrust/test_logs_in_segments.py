@@ -2,7 +2,7 @@
 
 import trio
 
-from killpoint.explore.batch import Campaign, run_batch
+from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.model.civictrust.document import Document
 from killpoint.model.civictrust.intents import IntentLog
 from killpoint.model.wal import file

@@ -13,8 +13,8 @@ from sys import executable
 import pytest
 from cli_runs import REGISTER, Killpoint
 
-from killpoint.explore.batch import Batch
-from killpoint.explore.results import Results
+from killpoint.explore.campaign.batch import Batch
+from killpoint.explore.campaign.results import Results
 
 
 def test_a_campaign_goes_on_after_failures_and_groups_them(killpoint: Killpoint, folder: Path) -> None:

@@ -14,10 +14,10 @@ from subprocess import PIPE, Popen
 import pytest
 from cli_runs import Killpoint
 
-from killpoint.explore import pools
-from killpoint.explore.batch import Batch, Campaign
-from killpoint.explore.results import Results, ResultsError
-from killpoint.explore.sources import LocalSources, Source
+from killpoint.explore.campaign import executors as pools
+from killpoint.explore.campaign.batch import Batch, Campaign
+from killpoint.explore.campaign.results import Results, ResultsError
+from killpoint.explore.campaign.sources import LocalSources, Source
 
 SCENARIO = """
 from killpoint import Scenario, operation, unique

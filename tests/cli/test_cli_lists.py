@@ -12,7 +12,7 @@ import pytest
 from cli_runs import Killpoint, interrupted_after
 
 from killpoint.cli import determinism
-from killpoint.explore.determinism import check_determinism
+from killpoint.explore.determinism.compare import check_determinism
 from killpoint.model.civictrust.scenario import CivicTrust
 
 LINEARIZABLE = """\

@@ -9,7 +9,7 @@ import pytest
 from cli_runs import Killpoint
 
 from killpoint.cli.heartbeat import Heartbeat
-from killpoint.explore.sampling import why_slow
+from killpoint.explore.campaign.profiler import why_slow
 
 SLOW = """
 from explore_scenarios import OneServer
@@ -60,8 +60,8 @@ def test_few_schedules_a_second_are_told_with_where_the_time_went() -> None:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_exploring_a_slow_system_says_what_makes_it_slow(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch, jobs: int) -> None:
-    monkeypatch.setattr("killpoint.explore.sampling.LONG", 0.0)
-    monkeypatch.setattr("killpoint.explore.sampling.SLOW", 1e9)
+    monkeypatch.setattr("killpoint.explore.campaign.profiler.LONG", 0.0)
+    monkeypatch.setattr("killpoint.explore.campaign.profiler.SLOW", 1e9)
     monkeypatch.setattr("killpoint.cli.heartbeat.SILENCE", 0.0)
     Path("slow.py").write_text(SLOW)
     ended = killpoint("explore", "slow.py:Slow", "--examples", 4, "--jobs", jobs)

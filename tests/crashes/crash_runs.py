@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from killpoint.explore.crashes.crash import Outcome
-from killpoint.explore.crashes.survey import Survey
+from killpoint.explore.crashes.points import Outcome
+from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 from killpoint.sim.scenario import Scenario
 

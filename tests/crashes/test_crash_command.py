@@ -9,8 +9,8 @@ import pytest
 from crash_runs import JOURNAL, Written
 
 from killpoint.cli import main
-from killpoint.explore.crashes.survey import Survey
-from killpoint.explore.crashes.tally import Tally, keep, kept
+from killpoint.explore.crashes.results import Tally, keep, kept
+from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 
 

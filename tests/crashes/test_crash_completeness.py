@@ -13,12 +13,12 @@ import pytest
 from crash_runs import Written, failed, surveyed
 
 from killpoint.cli import main
-from killpoint.explore.crashes import branches
-from killpoint.explore.crashes.crash import KILL, Crash, Point
-from killpoint.explore.crashes.survey import Survey, judged, schedule_with
-from killpoint.explore.crashes.tally import KeptError, Tally, keep, kept
+from killpoint.explore.campaign.sources import Source
+from killpoint.explore.crashes import fork as branches
+from killpoint.explore.crashes.points import KILL, Crash, Point
+from killpoint.explore.crashes.results import KeptError, Tally, keep, kept
+from killpoint.explore.crashes.sweep import Survey, judged, schedule_with
 from killpoint.explore.crashes.workload import workload
-from killpoint.explore.sources import Source
 from killpoint.sim.session import run
 
 HEAD = "import os, sys, trio\nfrom pathlib import Path\n"

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from crash_runs import Written
 
-from killpoint.explore.crashes.crash import KILL, Outcome
-from killpoint.explore.crashes.survey import Survey
+from killpoint.explore.crashes.points import KILL, Outcome
+from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 
 DOCS = Path(__file__).parents[2] / "docs"

@@ -9,10 +9,10 @@ import pytest
 from crash_runs import Written
 
 from killpoint.cli import crashes, main
-from killpoint.explore.crashes import tally
-from killpoint.explore.crashes.left import Sampling
+from killpoint.explore.crashes import results as tally
+from killpoint.explore.crashes.dedupe import Sampling
 from killpoint.explore.crashes.reasons import reason_pattern
-from killpoint.explore.crashes.survey import Plan, Survey
+from killpoint.explore.crashes.sweep import Plan, Survey
 from killpoint.explore.crashes.workload import workload
 
 TWO_BUGS = """

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from crash_runs import NAMELESS, READ_NOT_SYNCED, STORE, TWICE, WRONG, Written, failed, surveyed
 
-from killpoint.explore.crashes import survey
-from killpoint.explore.crashes.crash import KILL, Crash, Outcome, Point
-from killpoint.explore.crashes.left import Remains
+from killpoint.explore.crashes import sweep as survey
+from killpoint.explore.crashes.dedupe import Remains
 from killpoint.explore.crashes.plan import Choice
-from killpoint.explore.crashes.survey import Survey, schedule_with, thinned
+from killpoint.explore.crashes.points import KILL, Crash, Outcome, Point
+from killpoint.explore.crashes.sweep import Survey, schedule_with, thinned
 from killpoint.explore.crashes.workload import workload
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim import codec

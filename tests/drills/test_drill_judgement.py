@@ -9,7 +9,8 @@ import trio
 from drilled import Crashing, Lonely, Planned, Store
 
 from killpoint import Drill, ends, faults, observes
-from killpoint.explore.drills import conduct, drills_of, judged, planned, simulated
+from killpoint.explore.drills import drills_of, judged, planned, simulated
+from killpoint.explore.drills import runner as conduct
 from killpoint.explore.drills.drill import DrillError
 from killpoint.properties.verdict import Status
 from killpoint.report.drill import Check, DrillReport

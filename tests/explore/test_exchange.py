@@ -3,7 +3,7 @@
 import msgspec
 
 from killpoint import Call, Inject, Schedule
-from killpoint.explore.exchange import exchanges, recurrences, reorderings
+from killpoint.explore.shrink.swap import exchanges, recurrences, reorderings
 from killpoint.model.shardex.scenario import ShardexScenario
 from killpoint.sim.faults import Kill
 from killpoint.sim.session import run

@@ -1,7 +1,7 @@
 """A fault that waits for the umpteenth crossing of a boundary can wait for one of the next, and everything happens as before."""
 
 from killpoint import Boundary, Call, Host, Inject, Scenario, Schedule, operation
-from killpoint.explore.arming import armed_late
+from killpoint.explore.shrink.arming import armed_late
 from killpoint.sim.faults import Kill, SlowDisk
 from killpoint.sim.session import run
 

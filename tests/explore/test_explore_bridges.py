@@ -11,12 +11,12 @@ from explore_scenarios import OneServer
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import Traits, generate
-from killpoint.explore.immigrants import contenders
 from killpoint.explore.nemeses.bridge_restart import plan_bridge_restarts
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.shrink import shrink
-from killpoint.explore.size import noisy
+from killpoint.explore.shrink.ordering import noisy
+from killpoint.explore.shrink.restarts import contenders
 from killpoint.properties import Linearizable, Refusal, Specification
 from killpoint.sim.faults import Delay, Kill, Partition, PowerLoss
 from killpoint.sim.mix import AT_ONCE

@@ -11,7 +11,7 @@ from explore_scenarios import OneServer
 from replicated_register import ReplicatedRegister
 
 from killpoint import Host, faults
-from killpoint.explore.census import Crossing, choose
+from killpoint.explore.calibration import Crossing, choose
 from killpoint.explore.generate import crossings, generate
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY

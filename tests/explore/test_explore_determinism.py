@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from killpoint.explore.determinism import WorkerError, check_determinism
-from killpoint.explore.divergence import divergence_lines
+from killpoint.explore.determinism.compare import WorkerError, check_determinism
+from killpoint.explore.determinism.report import divergence_lines
 
 PLANTED = Path(__file__).parent / "planted"
 

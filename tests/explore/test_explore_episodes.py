@@ -11,8 +11,8 @@ import trio
 from explore_scenarios import OneServer, Rough
 
 from killpoint import Client, Host, Scenario, faults, operation
+from killpoint.explore.calibration import replacement
 from killpoint.explore.campaign import search
-from killpoint.explore.census import replacement
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.fault_pairs import FaultPairs
 from killpoint.properties import Event, Evidence, Observe, Status, Verdict

@@ -7,9 +7,9 @@ import trio
 
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.immigrants import quick_failovers
-from killpoint.explore.population import Population
-from killpoint.explore.size import READABLE, noisy
+from killpoint.explore.shrink.evolve import Population
+from killpoint.explore.shrink.ordering import READABLE, noisy
+from killpoint.explore.shrink.restarts import quick_failovers
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.mix import AT_ONCE

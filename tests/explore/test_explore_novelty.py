@@ -5,8 +5,8 @@ from __future__ import annotations
 from explore_scenarios import OneServer
 
 from killpoint.explore.campaign import search
+from killpoint.explore.campaign.coverage import Novelty, situations
 from killpoint.explore.finding import expected
-from killpoint.explore.novelty import Novelty, situations
 from killpoint.report.tally import Tally
 from killpoint.sim.record import Record
 

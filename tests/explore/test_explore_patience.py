@@ -9,9 +9,9 @@ from typing import ClassVar
 import pytest
 from explore_scenarios import OneServer
 
-from killpoint.explore.alarm import ticking
+from killpoint.explore.campaign.check_timeout import Patience, listening, longest
+from killpoint.explore.campaign.sampling_timer import ticking
 from killpoint.explore.generate import crossings
-from killpoint.explore.patience import Patience, listening, longest
 from killpoint.properties import (
     Complete,
     History,

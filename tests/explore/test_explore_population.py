@@ -10,11 +10,11 @@ from explore_scenarios import Forgetful, OneServer, Rough
 from killpoint import operation, unique
 from killpoint.explore.catalog import find_scenario, with_faults
 from killpoint.explore.generate import crossings, generate
-from killpoint.explore.mutations import denoised, other_calls
-from killpoint.explore.population import Population
 from killpoint.explore.shrink import Shrinker
-from killpoint.explore.size import load, noisy
-from killpoint.explore.trials import _stopped_before_calm
+from killpoint.explore.shrink.evolve import Population
+from killpoint.explore.shrink.mutations import denoised, other_calls
+from killpoint.explore.shrink.ordering import load, noisy
+from killpoint.explore.shrink.runner import _stopped_before_calm
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec

@@ -13,9 +13,9 @@ from killpoint.explore.generate import Traits, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
-from killpoint.explore.population import Population
 from killpoint.explore.shrink import shrink
-from killpoint.explore.size import noisy
+from killpoint.explore.shrink.evolve import Population
+from killpoint.explore.shrink.ordering import noisy
 from killpoint.properties import Linearizable, Refusal, Specification
 from killpoint.sim.faults import PartialBroadcast
 from killpoint.sim.schedule import Call, Inject, Schedule

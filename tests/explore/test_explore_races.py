@@ -6,7 +6,7 @@ from collections import Counter
 from random import Random
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
-from killpoint.explore.census import Crossing
+from killpoint.explore.calibration import Crossing
 from killpoint.explore.generate import generate, replacements
 from killpoint.explore.nemeses.pause_race import PauseRace
 from killpoint.sim.faults import Kill, Partition, Pause

@@ -8,7 +8,7 @@ import trio
 from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.census import Crossing, Replacement
+from killpoint.explore.calibration import Crossing, Replacement
 from killpoint.explore.generate import Draft, Traits, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent

@@ -11,13 +11,13 @@ import trio
 from explore_scenarios import Forgetful, OneServer, Rough
 
 from killpoint import Client, Host, faults, operation
-from killpoint.explore.census import Crossing
-from killpoint.explore.endings import ending
+from killpoint.explore.calibration import Crossing
 from killpoint.explore.generate import generate
-from killpoint.explore.idle import without_idle
 from killpoint.explore.shrink import Shrunk, shrink
-from killpoint.explore.size import load, size
-from killpoint.explore.stories import faults_for, other_moments, other_times, slow_parts, slowed, troubled
+from killpoint.explore.shrink.denoise import faults_for, other_moments, other_times, slow_parts, slowed, troubled
+from killpoint.explore.shrink.idle_actions import without_idle
+from killpoint.explore.shrink.ordering import load, size
+from killpoint.explore.shrink.resample_tail import ending
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
 from killpoint.sim.fault import ANY

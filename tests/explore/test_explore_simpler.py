@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from killpoint.explore.generate import generate
-from killpoint.explore.simpler import lulls, pinned, renumbered, simpler_actions, variant, without_life
+from killpoint.explore.shrink.simplify import lulls, pinned, renumbered, simpler_actions, variant, without_life
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk

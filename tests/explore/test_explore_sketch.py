@@ -11,11 +11,11 @@ from effort import effort
 from replicated_register import ReplicatedRegister
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
-from killpoint.explore import trials
-from killpoint.explore.census import Crossing
+from killpoint.explore.calibration import Crossing
 from killpoint.explore.generate import generate
+from killpoint.explore.shrink import runner as trials
 from killpoint.explore.shrink import shrink
-from killpoint.explore.sketch import TRAIN, VOLLEY, Blow, Clues, far_apart, in_situation, losses, named_calls, probe, sketch
+from killpoint.explore.shrink.resample import TRAIN, VOLLEY, Blow, Clues, far_apart, in_situation, losses, named_calls, probe, sketch
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.fault import ANY

@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from killpoint import Client, Host, Scenario, faults, operation
+from killpoint.explore.calibration import Crossing
 from killpoint.explore.campaign import search
-from killpoint.explore.census import Crossing
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.leader_pause import LeaderPause

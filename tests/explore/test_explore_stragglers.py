@@ -13,7 +13,7 @@ from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.late_messages import LEAST, MOST, inject_late_messages
 from killpoint.explore.shrink import shrink
-from killpoint.explore.size import noisy
+from killpoint.explore.shrink.ordering import noisy
 from killpoint.sim.faults import Duplicate, Reorder
 from killpoint.sim.schedule import Inject
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from killpoint import faults
-from killpoint.explore.census import Crossing, Replacement
+from killpoint.explore.calibration import Crossing, Replacement
 from killpoint.explore.generate import generate, replacements
 from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
 from killpoint.explore.nemeses.leader_churn import LeaderChurn

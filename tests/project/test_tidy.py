@@ -141,7 +141,7 @@ def test_the_search_knows_no_system() -> None:
 
 def test_real_processes_are_the_simulators_sibling() -> None:
     # A process finds its scenario as every process of ours does; crashes of programs are judged as in the simulator.
-    shared = {"explore.catalog", "explore.confirm", "properties.common", "properties.history", "properties.verdict"}
+    shared = {"explore.catalog", "explore.determinism.confirm", "properties.common", "properties.history", "properties.verdict"}
     for name, target in arrows("real"):
         if ours(target) and not is_in(target, "real", "sim"):
             assert target in shared, f"{name} imports {target}"
@@ -243,10 +243,13 @@ ALLOWED = {
     ("model/statehouse/storage.py", "threading"): "a lock, which is the host's own in a simulation",
     ("model/shardex/scenario.py", "time"): "when a client sent a request, on the hosts' own clocks",
     ("model/shardex/recovery.py", "time"): "how long recovery took is told to people, on the host's own clock",
-    ("explore/determinism.py", "threading"): "listens to two processes at once",
-    ("explore/alarm.py", "threading"): "leaves other threads alone",
-    ("explore/patience.py", "time"): "a judgement that takes a minute is left undecided, and says that this depends on the machine",
-    ("explore/pools.py", "threading"): "looks after processes, each of which has its own simulations",
+    ("explore/determinism/compare.py", "threading"): "listens to two processes at once",
+    ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
+    (
+        "explore/campaign/check_timeout.py",
+        "time",
+    ): "a judgement that takes a minute is left undecided, and says that this depends on the machine",
+    ("explore/campaign/executors.py", "threading"): "looks after processes, each of which has its own simulations",
     ("properties/readers/roles.py", "datetime"): "reads the times that a file has",
     ("explore/finding.py", "time"): "how long shrinking took is told to people and is part of no result",
     ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",

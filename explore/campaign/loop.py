@@ -1,0 +1,55 @@
+"""A campaign: schedule after schedule of one seed, until one fails or enough have passed.
+
+The n-th schedule depends on the seed and on n only, so a campaign that was interrupted goes on where it stopped, and two halves of one
+can run on two machines.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable
+
+import msgspec
+
+from ...properties.garbage import settled
+from ...sim.interpose.switch import rebind_imported_names
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.session import run
+from ..generate import generate_named
+from ..nemeses.base import NemesisLike
+
+__all__ = ["search"]
+
+
+def search(
+    scenario: type[Scenario],
+    *,
+    seed: int,
+    examples: int,
+    first: int = 0,
+    mutant: str | None = None,
+    budget: str | None = None,
+    nemesis: str | NemesisLike | None = None,
+    max_actions: int | None = None,
+    reference: str | None = None,
+    each: Callable[[int, Record], None] = lambda _number, _record: None,
+    stop: Callable[[], bool] = lambda: False,
+) -> Record | None:
+    """Run schedules `first` to `examples - 1`; the first failing record, or None.
+
+    `each` is told of every finished run, the failing one included; `stop` is asked before every run.
+    """
+    rebind_imported_names()  # while the collector still sees what modules hold
+    gc.collect()
+    with settled():
+        for number in range(first, examples):
+            if stop():
+                return None
+            schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+            record = run(schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions]), scenario)
+            record = msgspec.structs.replace(record, nemeses=nemeses)
+            each(number, record)
+            if record.failure is not None:
+                return record
+    return None

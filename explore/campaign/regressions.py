@@ -1,0 +1,98 @@
+"""Failures that were saved before, run once more: who has changed a system wants to know first whether what was wrong still is.
+
+They are runs beside the campaign: no schedule of a seed has another number because of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from ...report.crash_report import CrashReport, crash_report_lines
+from ...report.text import conditions_text, failing_lines, run_lines
+from ...report.wording import counted
+from ...sim import codec
+from ...sim.fs.models import EXT4
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Inject, Schedule
+from ...sim.session import run
+from ..annotated_run import retold
+from ..catalog import refers_to
+from ..explain.crashes import explain_crashes
+from ..ext4_check import Ext4Check, ext4_lines
+from ..finding import UNSHRUNK, compare_with_ext4
+from ..stale import stale_warning
+
+__all__ = ["Saved", "applies_under", "saved_failures"]
+
+
+class Saved(msgspec.Struct, frozen=True):
+    """A schedule that was saved because it failed, and how it runs now.  `stale` is the result of `stale_warning`."""
+
+    path: Path
+    record: Record
+    stale: str | None = None
+    ext4: Ext4Check | None = None
+    crash_report: CrashReport | None = None
+
+    @property
+    def shrunk(self) -> bool:
+        """Whether its shrinking had come to an end."""
+        return not self.path.name.endswith(UNSHRUNK)
+
+    def lines(self) -> list[str]:
+        """What to show of one that fails still."""
+        schedule = self.record.schedule
+        size = counted(len(schedule.actions), "action")
+        return [
+            *failing_lines(self.record),
+            f"Has failed before, and does so still: {size}; {conditions_text(self.record, seed=False)}:",
+            *run_lines(self.record),
+            *crash_report_lines(self.crash_report),
+            *ext4_lines(self.ext4),
+            f"Replay:   killpoint replay {self.path}",
+            f"Look:     killpoint replay {self.path} --html run.html",
+        ]
+
+
+def applies_under(schedule: Schedule, scenario: type[Scenario]) -> bool:
+    """Return False for a saved schedule whose disks may lose more than the scenario's persistence model allows."""
+    return scenario.persistence != EXT4 or schedule.persistence == EXT4
+
+
+def saved_failures(
+    scenario: type[Scenario],
+    folder: Path,
+    *,
+    mutant: str | None = None,
+    budget: str | None = None,
+    stop: Callable[[], bool] = lambda: False,
+) -> Iterator[Saved]:
+    """Run the schedules in a folder that are of this scenario, with this mutant and budget, by name of their files.
+
+    A file that holds something else, or a schedule of the scenario as it was before it was changed, is passed over; so is one that has none
+    of the faults that were chosen for the scenario, if any were.  `stop` is asked before each run.
+    """
+    chosen = {kind for kind, _ in scenario.faults} if getattr(scenario, "chosen_faults", False) else None
+    for path in sorted(folder.glob("*.json")):
+        with suppress(codec.ScheduleError):
+            header = codec.header(path)
+            if header.mutant != mutant or budget not in (None, header.budget) or not refers_to(header.scenario, scenario, path):
+                continue
+            if not applies_under(header, scenario):
+                continue
+            filed = codec.read(path, scenario)
+            schedule = filed.schedule
+            faults = {action.fault.kind() for action in schedule.actions if isinstance(action, Inject)}
+            if chosen is not None and faults and not faults & chosen:
+                continue
+            if stop():
+                return
+            record = run(schedule, scenario)
+            stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
+            report = explain_crashes(record, scenario, stop)
+            yield Saved(path, record if record.failure is None else retold(record, scenario), stale, ext4, report)

@@ -1,0 +1,234 @@
+"""Results of a campaign in one SQLite file: what was run, what was counted, what failed.
+
+Each batch is one transaction, so whatever ends the process leaves a file with whole batches, and the campaign goes on with what is missing.
+Several processes may write to one file.  Version 1 has these tables:
+
+============  ==========================================================================================================
+`campaign`    one row: scenario, mutant, budget and faults as they were given, and the digest of the scenario's code
+`nemesis`     one row: the names given to `--nemesis`; the table exists only if there were any
+`counts`      by seed, the merged `Tally` as JSON
+`done`        by seed, which schedules were run: from `first` on so many
+`failures`    by seed and number: property, kind of evidence, reason, number of actions, and the file that replays it
+`sources`     by module name, the file and digest of the code that produced the results (`sources.py`); older files lack it
+============  ==========================================================================================================
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from types import TracebackType
+from typing import Self
+
+import msgspec
+
+from ...report.campaign import CampaignReport, Group
+from ...report.tally import Tally
+from .batch import Batch, Campaign, Failed
+from .sources import LocalSources, Source, edited_since
+
+__all__ = ["Results", "ResultsError"]
+
+APPLICATION, VERSION = 0x4B504331, 1  # "KPC1"
+
+TABLES = """
+CREATE TABLE campaign (scenario TEXT, mutant TEXT, budget TEXT, faults TEXT, code TEXT);
+CREATE TABLE counts (seed INTEGER PRIMARY KEY, tally TEXT);
+CREATE TABLE done (seed INTEGER, first INTEGER, schedules INTEGER, PRIMARY KEY (seed, first));
+CREATE TABLE failures (
+    seed INTEGER, number INTEGER, property TEXT, kind TEXT, reason TEXT, actions INTEGER, schedule TEXT, PRIMARY KEY (seed, number)
+);
+"""
+
+SOURCES = "CREATE TABLE IF NOT EXISTS sources (module TEXT PRIMARY KEY, path TEXT, digest TEXT)"
+
+
+class ResultsError(ValueError):
+    """A file cannot be used for results: says why."""
+
+
+class Results:
+    """The file, for as long as it is entered."""
+
+    def __init__(self, path: Path) -> None:
+        """Open a file that is there.
+
+        Raises:
+            ResultsError: it is not there, no file with results, damaged, or of a newer version.
+        """
+        if not path.is_file():
+            raise ResultsError(f"there is no file {path}")
+        self.path = path
+        self._base = sqlite3.connect(path, timeout=60.0)
+        try:
+            self._check()
+            row = self._base.execute("SELECT scenario, mutant, budget, faults, code FROM campaign").fetchone()
+            tables = [name for (name,) in self._base.execute("SELECT name FROM sqlite_master")]
+            self.nemesis: str | None = self._base.execute("SELECT names FROM nemesis").fetchone()[0] if "nemesis" in tables else None
+            model = self._base.execute("SELECT model FROM persistence").fetchone()[0] if "persistence" in tables else None
+            self.persistence: str | None = model
+        except sqlite3.Error as error:
+            self._base.close()
+            raise ResultsError(f"{path} cannot be read as results of a campaign: {error}") from None
+        except ResultsError:
+            self._base.close()
+            raise
+        self.scenario, self.mutant, self.budget, self.faults, self.code = row
+
+    def _check(self) -> None:
+        """Whether it is a file of ours, and of a version that we know."""
+        application, version = (self._base.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
+        if application != APPLICATION:
+            raise ResultsError(f"{self.path} holds no results of a campaign: name another file, or one that is not there yet")
+        if version != VERSION:
+            raise ResultsError(f"{self.path} is of version {version} of the format, and this Killpoint reads {VERSION}: use a newer one")
+
+    @classmethod
+    def of(cls, path: Path, campaign: Campaign, code: str) -> Results:
+        """The file of a campaign, which is made if it is not there.  `code` is the digest of the scenario's code.
+
+        Raises:
+            ResultsError: it is that of another campaign, or of another version of the scenario; or it cannot be made.
+        """
+        if not path.exists():
+            _make(path, campaign, code)
+        results = cls(path)
+        for what in ("scenario", "mutant", "budget", "faults", "nemesis", "persistence"):
+            found, wanted = getattr(results, what), getattr(campaign, what)
+            if found != wanted:
+                results.close()
+                raise ResultsError(f"{path} has results with the {what} {found}, not {wanted}: name another file")
+        if results.code != code:
+            results.close()
+            raise ResultsError(f"{path} has results of another version of {campaign.scenario}, whose code has changed: name another file")
+        sources = results.sources()
+        changed = LocalSources().first_difference(sources)
+        if not sources and results.seeds():  # an older Killpoint wrote it, so modification times are the only evidence
+            changed = edited_since(path.stat().st_mtime)
+        if changed is not None:
+            results.close()
+            raise ResultsError(f"{path} has results of other code, since {changed} has changed: name another file")
+        return results
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Let go of the file."""
+        self._base.close()
+
+    # -- writing ----------------------------------------------------------------------------------
+
+    def add(self, seed: int, batch: Batch) -> None:
+        """Enter what a process has counted, all of it or nothing; a batch that is there already is left as it is.
+
+        Raises:
+            ResultsError: the batch ran other code than the earlier ones, or the file cannot be written to.  Earlier batches are kept.
+        """
+        try:
+            self._enter(seed, batch)
+        except sqlite3.Error as error:
+            raise ResultsError(f"{self.path} cannot be written: {error}; once it can, the same command goes on") from None
+
+    def _enter(self, seed: int, batch: Batch) -> None:
+        with self._base:
+            self._base.execute("BEGIN IMMEDIATE")
+            new = self._base.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
+            if not new:
+                return
+            self._enter_sources(batch)
+            tally = self.tally(seed)
+            for one in batch.tallies:
+                tally.merge(one)
+            self._base.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, msgspec.json.encode(tally).decode()))
+            rows = [(seed, *msgspec.structs.astuple(failed)) for failed in batch.failures]
+            self._base.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+
+    def _enter_sources(self, batch: Batch) -> None:
+        """Record the code of a batch.  It differs from that of earlier ones if a file was edited while the campaign ran."""
+        known = self.sources()
+        changed = [name for name, source in batch.sources.items() if known.get(name, source).digest != source.digest]
+        if changed or batch.code not in ("", self.code):
+            what = changed[0] if changed else self.scenario
+            raise ResultsError(f"{self.path} has results of other code, since {what} changed during the campaign: name another file")
+        self._base.execute(SOURCES)
+        rows = [(name, source.path, source.digest) for name, source in batch.sources.items() if name not in known]
+        self._base.executemany("INSERT INTO sources VALUES (?, ?, ?)", rows)
+
+    # -- reading ----------------------------------------------------------------------------------
+
+    def sources(self) -> dict[str, Source]:
+        """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
+        if not self._base.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
+            return {}
+        return {name: Source(path, digest) for name, path, digest in self._base.execute("SELECT module, path, digest FROM sources")}
+
+    def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
+        """The schedules from `first` to `examples - 1` that were not run yet, as (first, end) of at most `size` each."""
+        done = self._base.execute("SELECT first, first + schedules FROM done WHERE seed = ? ORDER BY first", (seed,)).fetchall()
+        for begin, end in [*done, (examples, examples)]:
+            while first < min(begin, examples):
+                following = min(first + size, begin, examples)
+                yield first, following
+                first = following
+            first = max(first, end)
+
+    def seeds(self) -> Mapping[int, int]:
+        """How many schedules of each seed were run."""
+        return dict(self._base.execute("SELECT seed, SUM(schedules) FROM done GROUP BY seed ORDER BY seed"))
+
+    def tally(self, seed: int | None = None) -> Tally:
+        """What was counted with a seed, or with all."""
+        total = Tally()
+        for one, text in self._base.execute("SELECT seed, tally FROM counts ORDER BY seed"):
+            if seed in (None, one):
+                total.merge(msgspec.json.decode(text, type=Tally))
+        return total
+
+    def failures(self) -> Iterator[tuple[int, Failed]]:
+        """Every failure with its seed."""
+        for seed, *fields in self._base.execute("SELECT * FROM failures ORDER BY seed, number"):
+            yield seed, Failed(*fields)
+
+    def report(self) -> CampaignReport:
+        """All of it, for people: the same in whatever order batches came."""
+        tally = self.tally()
+        tally.virtual_seconds = round(tally.virtual_seconds, 3)
+        first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
+        tally.reasons = dict(sorted({**tally.reasons, **first}.items()))
+        return CampaignReport(self.scenario, self.mutant, self.budget, self.faults, self.seeds(), tally, self._groups())
+
+    def _groups(self) -> tuple[Group, ...]:
+        found: dict[tuple[str, str], list[tuple[int, Failed]]] = {}
+        for seed, failed in self.failures():
+            found.setdefault((failed.property, failed.kind), []).append((seed, failed))
+        groups = []
+        for (name, kind), members in found.items():
+            seed, shortest = min(members, key=lambda member: member[1].actions)
+            seeds = len({seed for seed, _ in members})
+            groups.append(Group(name, kind, len(members), seeds, shortest.reason, shortest.actions, seed, shortest.number))
+        return tuple(sorted(groups, key=lambda group: -group.times))
+
+
+def _make(path: Path, campaign: Campaign, code: str) -> None:
+    """Make a file that has its name once it is whole."""
+    draft = path.with_name(f".{path.name}.new")
+    try:
+        draft.unlink(missing_ok=True)
+        base = sqlite3.connect(draft)
+        base.executescript(f"PRAGMA application_id = {APPLICATION}; PRAGMA user_version = {VERSION}; BEGIN; {TABLES} COMMIT;")
+        with base:
+            row = campaign.scenario, campaign.mutant, campaign.budget, campaign.faults, code
+            base.execute("INSERT INTO campaign VALUES (?, ?, ?, ?, ?)", row)
+            if campaign.nemesis is not None:
+                base.execute("CREATE TABLE nemesis AS SELECT ? AS names", (campaign.nemesis,))
+            if campaign.persistence is not None:
+                base.execute("CREATE TABLE persistence AS SELECT ? AS model", (campaign.persistence,))
+        base.close()
+        draft.replace(path)
+    except (OSError, sqlite3.Error) as error:
+        raise ResultsError(f"{path} cannot be written: {error}") from None

@@ -1,0 +1,176 @@
+"""The count of a survey: per kind of boundary how many crashes there were, and what failed; and a file that keeps it while it grows.
+
+Outcomes are told in the order of the crashes, so the number of the next one says all that is needed to go on.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+import msgspec
+
+from ...properties.output import write_whole
+from ...report.crashes import Row
+from ..campaign.sources import LocalSources, Source
+from .points import KILL, KINDS, Crash, Outcome
+from .reasons import reason_pattern
+from .sweep import Crossed
+
+__all__ = ["DETAILED", "FORMAT", "Kept", "KeptError", "Tally", "Violation", "keep", "kept"]
+
+FORMAT = "killpoint.crashes/2"
+
+DETAILED = 5
+"""The most reasons of one property and kind that are saved and shrunk.  Shrinking one may take a minute."""
+
+
+class KeptError(ValueError):
+    """A file with the state of a survey that cannot be used: one sentence."""
+
+
+class Violation(msgspec.Struct):
+    """The failures with one property, kind of evidence and reason pattern: their count, and the crashes of the first."""
+
+    property: str
+    kind: str
+    reason: str
+    crashes: tuple[Crash, ...]
+    calls: int
+    count: int = 0
+    place: str = ""
+
+
+class Tally(msgspec.Struct):
+    """What is known so far.  `next` is the number of the first crash that has no outcome yet, of `total`.
+
+    `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
+    `sources` identifies the code that ran.
+    """
+
+    total: int = 0
+    next: int = 0
+    left_out: int = 0
+    rows: list[Row] = []
+    violations: list[Violation] = []
+    unreached: str = ""
+    undecided: str = ""
+    sources: dict[str, Source] = {}
+
+    def expect(self, boundaries: Iterable[Crossed], total: int, left_out: int = 0) -> None:
+        """What there is to do, and how many crashes are left out on demand.
+
+        Raises:
+            KeptError: there was something else to do when this tally was begun.
+        """
+        if self.next and self.total != total:
+            had = f"the interrupted survey had {self.total:,} crashes, and this one has {total:,}"
+            raise KeptError(f"{had}: leave out --resume to begin anew")
+        self.total, self.left_out = total, left_out
+        for boundary in boundaries:
+            row = self._row(boundary.host, boundary.event)
+            row.crossed, row.skipped = boundary.crossed, boundary.skipped
+
+    def add(self, outcomes: Sequence[Outcome], source: str = "") -> list[Violation]:
+        """Count the outcomes of the next crash, and return the new violations.  `source` is the text of a plain script."""
+        new = []
+        for outcome in outcomes:
+            last = outcome.crashes[-1]
+            row = self._row(last.point.host, last.point.event)
+            if not outcome.reached:
+                row.unreached += 1
+                self.unreached = self.unreached or outcome.reason
+                continue
+            if len(outcome.crashes) > 1:
+                row.again += 1
+            elif last.keep == KILL:
+                row.kills += 1
+            else:
+                row.power_losses += 1
+            if outcome.verdict == "unknown":
+                row.undecided += 1
+                self.undecided = self.undecided or ": ".join(filter(None, (outcome.property, outcome.reason)))
+            if outcome.verdict == "invalid":
+                row.failed[outcome.property] = row.failed.get(outcome.property, 0) + 1
+                pattern = reason_pattern(outcome.reason, outcome.place, source)
+                alike = (v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind))
+                found = next((v for v in alike if reason_pattern(v.reason, v.place, source) == pattern), None)
+                if found is None:
+                    found = Violation(outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls, place=outcome.place)
+                    self.violations.append(found)
+                    new.append(found)
+                found.count += 1
+        self.next += 1
+        return new
+
+    def detailed(self) -> list[Violation]:
+        """Return the violations that get a full report: the first `DETAILED` of each property and kind."""
+        seen: Counter[tuple[str, str]] = Counter()
+        chosen = []
+        for violation in self.violations:
+            seen[violation.property, violation.kind] += 1
+            if seen[violation.property, violation.kind] <= DETAILED:
+                chosen.append(violation)
+        return chosen
+
+    def _row(self, host: str, event: str) -> Row:
+        row = next((row for row in self.rows if row.host == host and row.event == event), None)
+        if row is None:
+            row = Row(host, event)
+            self.rows.append(row)
+        return row
+
+    @property
+    def crashes(self) -> int:
+        """How many runs with a crash there were."""
+        return sum(row.crashes for row in self.rows)
+
+
+class Kept(msgspec.Struct):
+    """A tally with what it is a tally of; `asked` holds all that the outcomes depend on."""
+
+    format: str
+    asked: dict[str, str | int | bool | None]
+    tally: Tally
+
+
+def keep(path: Path, asked: dict[str, str | int | bool | None], tally: Tally) -> None:
+    """Write the state of a survey, atomically.
+
+    Raises:
+        OSError: it cannot be written.
+    """
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_whole(path, [msgspec.json.encode(Kept(FORMAT, asked, tally)) + b"\n"])
+
+
+def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
+    """Read the state of the same survey.
+
+    Raises:
+        KeptError: there is none, it is damaged, or it is that of another.
+    """
+    try:
+        found = msgspec.json.decode(path.read_bytes(), type=Kept)
+    except OSError as error:
+        raise KeptError(f"there is nothing to go on with: {path} cannot be read ({error.strerror})") from None
+    except msgspec.DecodeError as error:
+        raise KeptError(f"{path} does not hold the state of an interrupted `killpoint crashes`: {error}") from None
+    if found.format != FORMAT:
+        raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
+    found.asked.setdefault("exhaustive", True)  # as all were before one could choose
+    if "kinds" in asked:
+        found.asked.setdefault("kinds", ",".join(KINDS))  # an older sweep tried all
+    found.asked.setdefault("states", asked.get("states"))  # an older file has other crashes, unless their number is the same
+    found.asked.setdefault("persistence", asked.get("persistence"))  # likewise
+    for name, value in asked.items():
+        if found.asked.get(name) != value:
+            what = (
+                "the scenario's code has changed since" if name == "code" else f"{name} was {found.asked.get(name)!r} then, not {value!r}"
+            )
+            raise KeptError(f"{path} is of another survey: {what}.  Leave out --resume to begin anew")
+    changed = LocalSources().first_difference(found.tally.sources)
+    if changed is not None:
+        raise KeptError(f"{path} is of another survey: {changed} has changed since.  Leave out --resume to begin anew")
+    return found.tally

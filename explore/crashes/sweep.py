@@ -1,0 +1,417 @@
+"""A crash sweep: plan the crashes of a workload, then run each of them to its verdict.
+
+The workload runs once to plan the crashes and once more to carry them out.  At each planned boundary the second run forks: the child
+crashes there and goes on to its verdict.  Any crash that this run does not deliver is replayed from the start.
+
+Each of these runs has a child process of its own, so all begin with the same state in imported modules.  Each is also compared with the
+plan at every boundary.  A run that departs from the plan makes its crash `unknown`.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, NoReturn
+
+import msgspec
+
+from ...properties.garbage import settled
+from ...properties.verdict import Status
+from ...sim.authors import AuthorError, told
+from ...sim.interpose.switch import rebind_imported_names
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Action, Schedule
+from ...sim.session import run
+from ...sim.watchdog import watchdog
+from ..campaign.sources import LoadedSources
+from .baseline import Trunk
+from .fork import Branches, ChildError, ForkError, isolated, possible
+from .plan import Choice, Crossed, LazyPlan, Plan, Step
+from .points import KINDS, Crash, Outcome, Point, injected
+from .reasons import place_of
+from .script import Script
+
+if TYPE_CHECKING:
+    from ...sim.machine import Machine
+
+__all__ = ["Crossed", "Plan", "Survey", "judged", "schedule_with", "state_limit", "thinned"]
+
+STATES, SCRIPT_STATES = 8, 256
+"""The default limit of disk states at one boundary, for scenarios and for plain scripts.  A crash of a script costs much less."""
+
+_REPLAY = "to be replayed from the start"
+"""The `error` of a placeholder for an outcome."""
+
+
+def state_limit(scenario: type[Scenario], given: int | None) -> int:
+    """Return the limit of disk states at one boundary: `given`, or the default for the scenario."""
+    return given if given is not None else SCRIPT_STATES if issubclass(scenario, Script) else STATES
+
+
+def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
+    """The numbers of at most so many crashes: of each kind, at each kind of boundary of each host, as many as of any other.
+
+    Rare ones are taken whole, and of the others some at even distances over the run.
+    """
+    if most is None or len(crashes) <= most:
+        return tuple(range(len(crashes)))
+    kinds: dict[tuple[str, str, str], list[int]] = {}
+    for number, crash in enumerate(crashes):
+        kinds.setdefault((crash.point.host, crash.point.event, crash.keep.partition(":")[0]), []).append(number)
+    chosen: list[int] = []
+    for place, numbers in enumerate(sorted(kinds.values(), key=len)):
+        share = min((most - len(chosen)) // (len(kinds) - place), len(numbers))
+        chosen += [numbers[step * len(numbers) // share] for step in range(share)]
+    return tuple(sorted(chosen))
+
+
+def schedule_with(workload: Schedule, crashes: Sequence[Crash], calls: int) -> Schedule:
+    """Return the schedule with these crashes and the first `calls` calls of the workload."""
+    return workload.replace(actions=(*map(injected, crashes), *workload.actions[:calls]))
+
+
+class Survey:
+    """The crash sweep of one workload.
+
+    Args:
+        scenario: The system to crash.
+        workload: A schedule without faults.  Its budget must allow the crashes.
+        states: Try every disk state at a boundary that has at most this many (default: `state_limit`).
+        samples: At the other boundaries, try the classic states, and at some of them this many pseudo-random ones (see `Sampling`).
+        again: Follow each crash with a second one at each boundary of the recovery.
+        together: Crash all hosts of the system at once.
+        exhaustive: Do not thin the crashes that differ only in the messages sent within the system.
+        kinds: The kinds of crash to try, from `KINDS`.
+    """
+
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        workload: Schedule,
+        *,
+        states: int | None = None,
+        samples: int = 2,
+        again: bool = False,
+        together: bool = False,
+        exhaustive: bool = False,
+        kinds: Sequence[str] = KINDS,
+    ) -> None:
+        self._scenario = scenario
+        self.workload = workload
+        self._again = again
+        script = issubclass(scenario, Script)
+        limit = state_limit(scenario, states)
+        self._choice = partial(Choice, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
+        self._calls: Sequence[Action] = workload.actions
+        self._plan: Plan | None = None
+
+    # -- planning ---------------------------------------------------------------------------------
+
+    def plan(self, sources: LoadedSources | None = None) -> Plan:
+        """Run the workload without a crash, and return the plan.  Later calls return the same plan.
+
+        With `sources`, the plan lists the modules that the run has loaded.
+
+        Raises:
+            AuthorError: a property failed to judge the run, or its process died.
+        """
+        if self._plan is None:
+            rebind_imported_names()
+            received: list[bytes] = []
+            try:
+                isolated(lambda send: send(_encode(self._count(sources))), received.append)
+                plan = msgspec.msgpack.decode(received[0], type=Plan)
+            except ForkError:
+                plan = self._count(sources)
+            except ChildError as error:
+                raise AuthorError(f"the run without a crash failed: {error}") from None
+            self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
+        return self._plan
+
+    def _count(self, sources: LoadedSources | None) -> Plan:
+        crashes: list[Crash] = []
+        steps: list[Step] = []
+        rows: dict[tuple[str, str], Crossed] = {}
+        choice = self._choice()
+
+        def note(point: Point, machine: Machine) -> None:
+            steps.append(Step.of(point, machine))
+            row = rows.setdefault((point.host, point.event), Crossed(point.host, point.event))
+            row.crossed += 1
+            fresh, skipped = choice.at(point, machine)
+            crashes.extend(fresh)
+            row.skipped += skipped
+
+        trunk = Trunk.of(self.workload, self._scenario)
+        try:
+            trunk.follow(self._calls, _struck(trunk), note)
+            outcome = judged(0, (), len(self._calls), trunk.finish())
+        finally:
+            trunk.close()
+        patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
+        loaded = {} if sources is None else sources.update()
+        return Plan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
+
+    # -- carrying out -----------------------------------------------------------------------------
+
+    def carry_out(self, tell: Callable[[Sequence[Outcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
+        """Run the crashes with these rising numbers, `jobs` at once.  Call `tell` with the outcomes of each, in order.
+
+        Every number gets an outcome.  This switches the watchdog off, because a process with threads cannot be forked.
+        """
+        watchdog.limit = 0.0
+        plan = self.plan()
+        order = _Order(plan, numbers, tell)
+        gc.collect()
+        with settled():
+            with suppress(ForkError, ChildError):  # the replays make up for the missing outcomes, and meet the same error
+                isolated(partial(self._fork_crashes, plan, numbers, jobs), lambda data: order.add(_decode(data)))
+            self._replay_missing(plan, order, jobs)
+
+    def _fork_crashes(self, plan: Plan, numbers: Sequence[int], jobs: int, send: Callable[[bytes], None]) -> None:
+        """Run the workload, and fork a child for each crash.  Send the outcomes of each child when it ends."""
+        wanted: dict[Point, list[int]] = {}
+        for number in numbers:
+            wanted.setdefault(plan.crashes[number].point, []).append(number)
+        branches = Branches(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
+        recovery = _Recovery(branches, self._choice())
+        route = _Route(plan)
+
+        def ask(point: Point, machine: Machine) -> Crash | None:
+            if branches.here:
+                return recovery.second(point, machine) if self._again and len(trunk.crashes) == 1 else None
+            if not route.follows(point, machine):
+                trunk.last = 0
+                return None
+            for number in wanted.get(point, ()):
+                if _forked(branches, number):
+                    trunk.patient = number in plan.patient
+                    recovery.begin(number, plan.crashes[number], machine.incarnation)
+                    return plan.crashes[number]
+            return None
+
+        trunk = Trunk.of(self.workload, self._scenario)
+        trunk.again = self._again
+        try:
+            trunk.follow(self._calls, _struck(trunk), ask)
+            trunk.calm()
+        except BaseException as error:
+            if branches.here:
+                recovery.end(Outcome(recovery.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
+            raise
+        if branches.here:
+            recovery.end(_conclude(recovery.number, trunk))
+        branches.wait()
+
+    def _replay_missing(self, plan: Plan, order: _Order, jobs: int) -> None:
+        """Replay from the start every run that has no outcome yet, each in a child process if possible."""
+        queue = deque(order.missing())
+        running: dict[int, Outcome] = {}
+
+        def finish(outcomes: Sequence[Outcome]) -> None:
+            order.add(outcomes)
+            queue.extendleft(reversed(outcomes[1:]))  # second crashes, which the replay has only listed
+
+        def hear(ticket: int, data: bytes) -> None:
+            wanted = running.pop(ticket)
+            finish(_decode(data) if data else [_died(wanted.number, wanted.crashes)])
+
+        branches = Branches(jobs, hear)
+        ticket = 0
+        try:
+            while queue:
+                ticket += 1
+                wanted = running[ticket] = queue.popleft()
+                replay = partial(self._replay, plan, wanted.number, wanted.crashes, patient=wanted.number in plan.patient)
+                forked = _forked(branches, ticket)
+                if forked:
+                    branches.run(lambda: _encode(replay()))  # noqa: B023  # called at once
+                if forked is None:
+                    del running[ticket]
+                    finish(replay())
+                if not queue:
+                    branches.wait()
+        finally:
+            branches.close()
+
+    def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[Outcome]:
+        """Run one crash from the start in this process, then each second crash after it.  Return their outcomes."""
+        replay = partial(self._replay, self.plan(), number, patient=patient)
+        first, *seconds = replay((crash,))
+        return [first, *(replay(second.crashes)[0] for second in seconds)]
+
+    def _replay(self, plan: Plan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[Outcome]:
+        """Run the workload with these crashes.  Return the outcome, and a placeholder for each second crash that could follow."""
+        recovery = _Recovery(None, self._choice())
+        route = _Route(plan)
+
+        def ask(point: Point, machine: Machine) -> Crash | None:
+            struck = len(trunk.crashes)
+            if not struck and not route.follows(point, machine):
+                trunk.last = 0
+            elif struck < len(crashes) and crashes[struck].point == point:
+                recovery.begin(number, crashes[struck], machine.incarnation)
+                return crashes[struck]
+            elif struck == len(crashes) == 1:
+                recovery.second(point, machine)
+            return None
+
+        trunk = Trunk.of(self.workload, self._scenario)
+        trunk.again, trunk.patient = self._again, patient
+        try:
+            trunk.follow(self._calls, _struck(trunk), ask)
+            trunk.calm()
+            if len(trunk.crashes) < len(crashes):
+                cause = "the recovery took another course in a second run" if trunk.crashes else route.departure()
+                return [Outcome(number, crashes, trunk.calls, Status.UNKNOWN.value, reason=cause, reached=False)]
+            return [_conclude(number, trunk), *recovery.outcomes()]
+        except Exception as error:  # noqa: BLE001  # the caller runs it again, and reports the error
+            return [Outcome(number, crashes, trunk.calls, error=told(error))]
+        finally:
+            trunk.close()
+
+
+class _Route:
+    """Compare a run with the plan, boundary by boundary."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._steps = iter(plan.steps)
+        self._departure = ""
+
+    def follows(self, point: Point, machine: Machine) -> bool:
+        """Return True if the run has matched the plan up to and including this boundary."""
+        if not self._departure:
+            expected, found = next(self._steps, None), Step.of(point, machine)
+            if expected != found:
+                self._departure = f"the first run reached {expected or 'its end'}, where a second run reached {found}"
+        return not self._departure
+
+    def departure(self) -> str:
+        """Describe where a run that has ended left the plan."""
+        return self._departure or f"the first run reached {next(self._steps, 'more boundaries')}, where a second run had ended"
+
+
+class _Recovery:
+    """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if it has `branches`."""
+
+    def __init__(self, branches: Branches | None, choice: Choice) -> None:
+        self.number = 0
+        self._branches = branches
+        self._choice = choice
+        self._first: tuple[Crash, ...] = ()
+        self._outcomes: list[Outcome] = []
+        self._host = ""
+        self._incarnation = 0
+        self._sent = self._over = False
+
+    def begin(self, number: int, crash: Crash, incarnation: int) -> None:
+        """Note the first crash."""
+        self.number, self._first, self._host, self._incarnation = number, (crash,), crash.point.host, incarnation
+        if self._branches is not None:
+            self._branches.heard = self._hear
+            self._branches.limit = 1
+
+    def second(self, point: Point, machine: Machine) -> Crash | None:
+        """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
+        for crash in self._choice.at(point, machine)[0] if self.recovers(point, machine) else ():
+            self._outcomes.append(Outcome(self.number, (*self._first, crash), 0, error=_REPLAY))
+            if self._branches is not None and _forked(self._branches, len(self._outcomes) - 1):
+                self._outcomes.clear()
+                return crash
+        return None
+
+    def _hear(self, place: int, data: bytes) -> None:
+        self._outcomes[place] = _decode(data)[0] if data else _died(self.number, self._outcomes[place].crashes)
+
+    def outcomes(self) -> list[Outcome]:
+        """Wait for the children.  Return the outcome of each second crash, or a placeholder if it had no child."""
+        if self._branches is not None:
+            self._branches.wait()
+        return self._outcomes
+
+    def end(self, outcome: Outcome) -> NoReturn:
+        """In a child: send its outcome and those of its second crashes, and exit."""
+        assert self._branches is not None, "only a child has a parent to send to"
+        self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
+
+    def recovers(self, point: Point, machine: Machine) -> bool:
+        """Whether the host that crashed is still recovering: until it has sent something, and as long as it says that it is.
+
+        The boundary after its first message still counts, since the receiver has learnt what was recovered.
+        """
+        if point.host != self._host or machine.incarnation != self._incarnation + 1:
+            return False
+        if self._over:
+            return False
+        self._over = self._sent and not point.phase.startswith("recover")
+        self._sent = self._sent or point.event == "send"
+        return True
+
+
+class _Order:
+    """Collect outcomes as they come, and pass on those of each crash in the order of the numbers."""
+
+    def __init__(self, plan: Plan, numbers: Sequence[int], tell: Callable[[Sequence[Outcome]], object]) -> None:
+        self._numbers = deque(numbers)
+        self._tell = tell
+        self._held: dict[int, dict[tuple[Crash, ...], Outcome]] = {}
+        for number in numbers:
+            crashes = (plan.crashes[number],)
+            self._held[number] = {crashes: Outcome(number, crashes, 0, error=_REPLAY)}
+
+    def add(self, outcomes: Sequence[Outcome]) -> None:
+        """Enter outcomes, each in place of its placeholder."""
+        for outcome in outcomes:
+            self._held[outcome.number][outcome.crashes] = outcome
+        while self._numbers and all(outcome.error != _REPLAY for outcome in self._held[self._numbers[0]].values()):
+            self._tell(list(self._held.pop(self._numbers.popleft()).values()))
+
+    def missing(self) -> list[Outcome]:
+        """Return the placeholders that are left."""
+        return [outcome for outcomes in self._held.values() for outcome in outcomes.values() if outcome.error == _REPLAY]
+
+
+_decode = msgspec.msgpack.Decoder(list[Outcome]).decode
+_encode = msgspec.msgpack.Encoder().encode
+
+
+def _forked(branches: Branches, number: int) -> bool | None:
+    """Fork.  Return True in the child, False in the parent, and None if the process cannot be forked now."""
+    try:
+        return branches.split(number) if possible() else None
+    except ForkError:
+        return None
+
+
+def _died(number: int, crashes: tuple[Crash, ...]) -> Outcome:
+    return Outcome(number, crashes, 0, error="its process ended before it had an outcome")
+
+
+def _struck(trunk: Trunk) -> frozenset[str]:
+    """Return the hosts that can crash: those of the system, and outsiders, which may have files too."""
+    return frozenset(name for name, machine in trunk.world.machines.items() if machine.role in ("system", "outsider"))
+
+
+def _conclude(number: int, trunk: Trunk) -> Outcome:
+    """Finish a run that has crashed, and return its outcome."""
+    try:
+        outcome = judged(number, trunk.crashes, trunk.calls, trunk.conclude())
+        return outcome if trunk.patient else msgspec.structs.replace(outcome, digest="")
+    except Exception as error:  # noqa: BLE001  # of a property; the caller runs it again, and reports the error
+        return Outcome(number, tuple(trunk.crashes), trunk.calls, error=told(error))
+
+
+def judged(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> Outcome:
+    """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
+    outcome = partial(Outcome, number, tuple(crashes), calls, digest=record.digest)
+    if record.failure is not None:
+        return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason, place=place_of(record.failure))
+    if sum(strike.struck for strike in record.strikes) < len(crashes):
+        effect = next((strike.effect for strike in record.strikes if not strike.struck), "never-reached")
+        return outcome(Status.UNKNOWN.value, reason=f"the crash was not injected ({effect})", reached=False)
+    undecided = next((verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN), None)
+    return outcome(record.status.value) if undecided is None else outcome(record.status.value, undecided.name, "", undecided.reason)

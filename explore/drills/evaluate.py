@@ -1,0 +1,352 @@
+"""The report of a drill, out of the record of its run.
+
+The timeline is read off what clients and hosts said: the first call that took longer than any before the failure or did not succeed; the
+first host that changed what it says of itself; the degraded mode by the drill's sign; the recovery, when all calls that were under way had
+ended and a later one was acknowledged.  Nothing here knows whether the run was simulated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+
+from ...properties.history import Incident, Observe, Operation, Outcome
+from ...properties.verdict import Status, Verdict
+from ...report.drill import Call as Bar
+from ...report.drill import Check, DrillReport, Lane, Moment, Stretch
+from ...report.hosts import cuts, spans
+from ...report.text import action_text, strike_text
+from ...report.verdicts import verdict_lines
+from ...report.wording import call_text, clean, counted, duration
+from ...sim import codec
+from ...sim.record import Record, Strike
+from ...sim.scenario import Scenario
+from ...sim.schedule import Inject
+from ...sim.trace import TraceEvent
+from .counts import count_calls
+from .drill import Drill, staged
+from .expectations import Observes, Scene, Sighting
+from .plan import main_operation
+from .property_verdicts import verdicts_of
+
+__all__ = ["judged"]
+
+TOLD = ("role", "mode")
+"""What a host changes when it notices that something is wrong."""
+
+SLOW = 3.0
+"""A call is late when it takes so many times as long as the longest before the failure, and at least `LATE` seconds."""
+
+LATE = 0.05
+
+
+def judged(drill: Drill, record: Record, scenario: type[Scenario], *, command: str, real: bool = False) -> DrillReport:
+    """What a run that was made by a drill's schedule means.  `command` is what repeats it.
+
+    Raises:
+        PropertyError: a property of the scenario failed to judge the run.
+        DrillError: one of the drill's own questions did.
+    """
+    kind = staged(drill, scenario).mutant(record.schedule.mutant).fitted(record.schedule.settings)
+    verdicts = verdicts_of(kind, record)
+    return _Judgement(drill, record, kind, verdicts).report(command, real=real)
+
+
+class _Judgement:
+    """One run, looked at from one drill."""
+
+    def __init__(self, drill: Drill, record: Record, kind: type[Scenario], verdicts: tuple[Verdict, ...]) -> None:
+        self.drill = drill
+        self.record = record
+        self.kind = kind
+        self.verdicts = verdicts
+        self.system = tuple(kind.hosts)
+        self.main = main_operation(drill, kind).name
+        self.calm = next((event for event in record.history if isinstance(event, Incident) and event.kind == "calm"), None)
+        faults = {place: action.fault for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)}
+        place = next((place for place, fault in faults.items() if fault == drill.fault), next(iter(faults), None))
+        strikes = [strike for strike in record.strikes if strike.action == place]
+        self.strike: Strike | None = next((strike for strike in strikes if strike.struck), strikes[0] if strikes else None)
+        self.struck = self.strike is not None and self.strike.struck
+        since = self.strike.index if self.strike is not None and self.struck else 0
+        self.scene = Scene.of(record, since, self.strike.hosts if self.strike is not None else (), self.system)
+        self.counts, self.gone = count_calls(kind, record, verdicts)
+        self.degraded = drill.sign.find(self.scene) if drill.sign is not None and self.struck else None
+        self.recovered = self._recovered() if self.struck else None
+
+    # -- the report -------------------------------------------------------------------------------
+
+    def report(self, command: str, *, real: bool) -> DrillReport:
+        drill, schedule = self.drill, self.record.schedule
+        checks = tuple(self._checks())
+        statuses = {check.status for check in checks}
+        status = next((one for one in (Status.INVALID, Status.UNKNOWN) if one in statuses), Status.VALID)
+        failing = [verdict for verdict in self.verdicts if verdict.status is Status.INVALID]
+        return DrillReport(
+            drill=drill.name,
+            about=drill.about,
+            scenario=schedule.scenario,
+            mutant=schedule.mutant,
+            seed=schedule.seed,
+            versions=dict(codec.versions()),
+            code=self.kind.code_digest(),
+            digest=self.record.digest,
+            real=real,
+            hosts=self.system,
+            clients=self.kind.clients,
+            fault=" ".join(filter(None, self._fault())),
+            struck=self.strike.hosts if self.strike is not None else (),
+            expected=drill.expected,
+            status=status,
+            checks=checks,
+            moments=tuple(self._moments()),
+            counts=self.counts,
+            gone=self.gone,
+            verdicts=self.verdicts,
+            evidence=tuple(chain.from_iterable(verdict_lines(verdict, self.record.history) for verdict in failing)),
+            ended=self.record.ended,
+            lanes=self._lanes(),
+            calls=tuple(self._bars()),
+            first_role=self.kind.roles[0] if self.kind.roles else "",
+            command=command,
+            facts=dict(drill.facts(self.record)) if drill.facts is not None else {},
+        )
+
+    def _fault(self) -> tuple[str, str]:
+        return action_text(Inject(0.0, self.drill.fault), at_length=True)
+
+    # -- the timeline -----------------------------------------------------------------------------
+
+    def _moments(self) -> Iterator[Moment]:
+        found = [*self._timeline()]
+        yield from sorted(found, key=lambda moment: moment.time)
+
+    def _timeline(self) -> Iterator[Moment]:
+        if self.strike is not None and self.struck:
+            yield Moment("injected", self.strike.time, f"{self._fault()[0]}: {strike_text(self.strike)}")
+            for kind, seen in (
+                ("symptom", self._symptom()),
+                ("detected", self._detected()),
+                ("degraded", self.degraded),
+                ("failover", self._failover()),
+                ("recovered", self.recovered),
+            ):
+                if seen is not None:
+                    yield Moment(kind, seen.time, clean(seen.text, 300))
+        times = {event.index: event.time for event in self.record.history}
+        for verdict in self.verdicts:
+            events = verdict.evidence.events if verdict.status is Status.INVALID and verdict.evidence is not None else ()
+            if events and events[-1] in times:
+                yield Moment("violation", times[events[-1]], clean(f"{verdict.name} fails: {verdict.reason}", 300))
+        if self.calm is not None:
+            yield Moment("calm", self.calm.time, "every fault has ended, every host runs")
+
+    def _before(self) -> list[Operation]:
+        """The calls that had ended when the failure struck."""
+        return [one for one in self.record.history.operations if self.scene.ends.get(one.id, self.scene.since + 1) < self.scene.since]
+
+    def _late(self) -> float:
+        """Seconds that no call took before the failure, by far."""
+        assert self.strike is not None
+        planned = self.record.schedule.actions[self.strike.action].at  # what begins with the burst is no measure
+        steady = [one for one in self._before() if one.ok and one.invoked_at < planned]
+        took = [one.completed_at - one.invoked_at for one in steady if one.completed_at is not None]
+        return max(SLOW * max(took, default=0.0), LATE)
+
+    def _symptom(self) -> Sighting | None:
+        """The first moment at which a client could tell: a call was late, or did not succeed."""
+        assert self.strike is not None
+        late, found = self._late(), []
+        for one in self.scene.operations:
+            assert one.completed_at is not None
+            overdue = one.invoked_at + late
+            if one.completed_at > overdue:
+                found.append(Sighting(0, max(overdue, self.strike.time), f"{_called(one)} has no answer after {duration(round(late, 3))}"))
+            elif one.outcome is not Outcome.OK:
+                found.append(Sighting(0, one.completed_at, f"{_called(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
+        return min(found, key=lambda seen: seen.time, default=None)
+
+    def _detected(self) -> Sighting | None:
+        """The first host that changed its mind on what it is; one that has started again since only says what it is now."""
+        said: dict[str, dict[str, object]] = {host: {} for host in self.system}
+        for event in self.record.history:
+            if isinstance(event, Incident) and event.kind == "restart" and event.index > self.scene.since:
+                said.pop(event.host or "", None)
+            if not isinstance(event, Observe) or event.host not in said:
+                continue
+            known = said[event.host]
+            changed = [f"{key}={event.values[key]}" for key in TOLD if key in event.values and event.values[key] != known.get(key)]
+            if changed and event.index > self.scene.since:
+                return Sighting(event.index, event.time, f"{event.host} says {' '.join(changed)}")
+            known.update(event.values)
+        return self.degraded if isinstance(self.drill.sign, Observes) else None  # what a client saw, the system need not know
+
+    def _failover(self) -> Sighting | None:
+        """Return the moment at which a host that was not struck took over the first role from one that was, or None."""
+        if not self.kind.roles:
+            return None
+        role = self.kind.roles[0]
+        holders: dict[str, None] = {}  # The hosts that held the role when the failure struck.
+        for event in self.record.history:
+            if not isinstance(event, Observe) or event.host not in self.system or "role" not in event.values:
+                continue
+            holds = event.values["role"] == role
+            if event.index <= self.scene.since:
+                holders.pop(event.host, None)
+                holders.update({event.host: None} if holds else {})
+            elif holds and event.host not in holders and event.host not in self.scene.struck:
+                old = [host for host in holders if host in self.scene.struck]
+                return Sighting(event.index, event.time, f"{event.host} takes over as {role} from {' '.join(old)}") if old else None
+        return None
+
+    def _recovered(self) -> Sighting | None:
+        """All calls that were under way have ended, a later one is acknowledged, and what the drill asks for is seen."""
+        since = self.scene.since if self.degraded is None else self.degraded.index
+        ends = self.scene.ends
+        begun = [one for one in self.record.history.operations if one.invoked < self.scene.since]
+        if any(one.id not in ends for one in begun):
+            return None
+        under_way = [one for one in begun if ends[one.id] > self.scene.since]
+        ended = [Sighting(self.scene.ends[one.id], one.completed_at or 0.0, "") for one in under_way]
+        later = [one for one in self.scene.later(since).operations if one.ok and one.invoked > since and one.function == self.main]
+        if not later:
+            return None
+        first = later[0]
+        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_called(first)} is acknowledged")]
+        if self.drill.recovery is not None:
+            seen = self.drill.recovery.find(self.scene.later(since))
+            if seen is None:
+                return None
+            needed.append(seen)
+        last = max(needed, key=lambda seen: seen.index)
+        return Sighting(last.index, last.time, last.text or "the last call that was under way has ended")
+
+    # -- the checks -------------------------------------------------------------------------------
+
+    def _checks(self) -> Iterator[Check]:
+        yield self._steady()
+        yield self._injected()
+        if self.struck:
+            if self.drill.sign is not None:
+                yield self._reached()
+            yield self._in_time()
+            yield self._fresh()
+        if self.counts.lost is not None:
+            yield _zero("nothing acknowledged is lost", self.counts.lost, self.gone)
+        if self.counts.duplicated is not None:
+            yield _zero("nothing is there twice", self.counts.duplicated, "")
+        yield self._properties()
+        for name, question in self.drill.checks.items():
+            wrong = question(self.record)
+            yield Check(name, Status.VALID if wrong is None else Status.INVALID, wrong or "yes")
+
+    def _steady(self) -> Check:
+        name = "steady before the failure"
+        if not self.struck:
+            return Check(name, Status.UNKNOWN, "there was no failure before which it could be")
+        before = self._before()
+        if not any(one.ok for one in before):
+            return Check(name, Status.INVALID, "no call had an answer")
+        unknown = [one for one in before if one.outcome is Outcome.INFO]
+        if unknown:
+            return Check(name, Status.INVALID, f"{len(unknown)} of {counted(len(before), 'call')} had no answer")
+        longest = max((one.completed_at or 0.0) - one.invoked_at for one in before)
+        return Check(name, Status.VALID, f"{counted(len(before), 'call')} answered, the slowest in {_short(longest)}")
+
+    def _injected(self) -> Check:
+        name = "the failure strikes"
+        if self.strike is None:
+            return Check(name, Status.UNKNOWN, "the run ended before its time")
+        if not self.struck:
+            return Check(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
+        return Check(name, Status.VALID, f"{strike_text(self.strike)}, at {_short(self.strike.time)}")
+
+    def _reached(self) -> Check:
+        assert self.drill.sign is not None
+        assert self.strike is not None
+        if self.degraded is not None:
+            after = _short(self.degraded.time - self.strike.time)
+            return Check(self.drill.expected, Status.VALID, f"{clean(self.degraded.text, 200)}, {after} after the failure")
+        return Check(self.drill.expected, Status.INVALID, f"not seen; instead {clean(self.drill.sign.instead(self.scene), 300)}")
+
+    def _in_time(self) -> Check:
+        assert self.strike is not None
+        name = f"recovered within {duration(self.drill.within)}"
+        if self.recovered is None:
+            return Check(name, Status.UNKNOWN if self.calm is None else Status.INVALID, "it did not recover while the run lasted")
+        took = self.recovered.time - self.strike.time
+        return Check(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_short(took)}")
+
+    def _fresh(self) -> Check:
+        """The last call of the schedule, when all should be over."""
+        name = "a fresh request is accepted"
+        until = self.calm.index if self.calm is not None else self.record.statistics.events + 1
+        calls = [one for one in self.record.history.operations if one.function == self.main and one.invoked < until]
+        if self.calm is None or not calls:
+            return Check(name, Status.UNKNOWN, "the run ended before it was made")
+        last = calls[-1]
+        return Check(name, Status.VALID if last.ok else Status.INVALID, clean(last.describe(), 200))
+
+    def _properties(self) -> Check:
+        failing = [verdict for verdict in self.verdicts if verdict.status is Status.INVALID]
+        undecided = [verdict for verdict in self.verdicts if verdict.status is Status.UNKNOWN]
+        name = "every property holds"
+        for found, status in ((failing, Status.INVALID), (undecided, Status.UNKNOWN)):
+            if found:
+                return Check(name, status, "; ".join(clean(f"{one.name}: {one.reason}", 300) for one in found))
+        return Check(name, Status.VALID, f"all {len(self.verdicts)}")
+
+    # -- the picture ------------------------------------------------------------------------------
+
+    def _lanes(self) -> tuple[Lane, ...]:
+        events = [
+            TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail)
+            if isinstance(one, Incident)
+            else TraceEvent(one.index, one.time, "observe", one.host, None, one.values)
+            for one in self.record.history
+            if isinstance(one, Incident | Observe)
+        ]
+        times = [*(event.time for event in events), self.record.ended]
+        lanes: dict[str, list[Stretch]] = {host: [] for host in self.system}
+        for span in spans(events, self.system):
+            if span.host in lanes and times[span.bottom] > times[span.top]:
+                lanes[span.host].append(Stretch(times[span.top], times[span.bottom], span.kind, span.role or span.label))
+        for cut in cuts(events):
+            for host in cut.inside:
+                if host in lanes:
+                    lanes[host].append(Stretch(times[cut.top], times[min(cut.bottom, len(events))], "cut", "cut off"))
+        return tuple(Lane(host, tuple(_joined(stretches))) for host, stretches in lanes.items())
+
+    def _bars(self) -> Iterator[Bar]:
+        for one in self.record.history.operations:
+            took = (one.completed_at if one.completed_at is not None else self.record.ended) - one.invoked_at
+            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _called(one))
+
+
+def _joined(stretches: list[Stretch]) -> Iterator[Stretch]:
+    """In order of time, neighbours that say the same made into one: a term that changes is no other role."""
+    last: dict[str, Stretch] = {}
+    for one in sorted(stretches, key=lambda stretch: (stretch.begin, stretch.end)):
+        track = "role" if one.kind == "role" else one.kind
+        before = last.get(track)
+        if before is not None and (before.kind, before.label) == (one.kind, one.label) and before.end >= one.begin:
+            last[track] = Stretch(before.begin, max(before.end, one.end), one.kind, one.label)
+            continue
+        if before is not None:
+            yield before
+        last[track] = one
+    yield from last.values()
+
+
+def _called(operation: Operation) -> str:
+    return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 120)
+
+
+def _zero(name: str, number: int, which: str) -> Check:
+    if not number:
+        return Check(name, Status.VALID, "0")
+    return Check(name, Status.INVALID, f"{number}{f': {which}' if which else ''}")
+
+
+def _short(seconds: float) -> str:
+    return f"{seconds:.3f} s"

@@ -1,0 +1,125 @@
+"""An evolutionary search for a smaller failing schedule, for failures on which delta debugging is stuck.
+
+Delta debugging keeps one schedule and accepts only smaller ones.  If that schedule fails through a chain of coincidences, every deletion
+breaks the chain.  A population also keeps failing schedules that are no smaller, and mutates those (`mutations.py`).  Schedules that depend
+less on timing have more failing children, so the population drifts towards those from which actions can be deleted.
+
+Some chains survive no mutation at all.  So some candidates are short, new schedules without noise (`restarts.py`).
+
+Each source of candidates gets an equal share of the estimated work; `mutated` and `other_calls` get two.  So while the parents are long,
+most runs are short ones.  This module only proposes candidates; the shrinker runs them and adds those that fail in the same way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TypeAlias
+
+from ...sim.noise import keyed_integer
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Inject, Schedule
+from ...sim.session import LINGER
+from ..calibration import Crossing
+from ..generate import contends, replacements
+from .denoise import troubled
+from .idle_actions import without_idle
+from .mutations import denoised, mutated, other_calls, tail
+from .ordering import DRAWN, READABLE, load, noisy
+from .resample import named_calls
+from .restarts import contenders, generated, leader_crashes, one_round, quick_failovers
+
+__all__ = ["Population"]
+
+CAPACITY = 30
+"""How many failing runs are kept."""
+
+AGEING = 0.05
+"""A member's cost is multiplied by its number of children to this power: after 100 children it counts as a quarter larger."""
+
+SECOND = 0.5
+"""How many actions a virtual second costs.  Shorter runs are preferred because their children take less time to try."""
+
+_Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[Crossing], Random], Schedule]
+
+
+@dataclass
+class _Member:
+    record: Record
+    cost: float
+    children: int = 0
+
+    def rank(self) -> float:
+        """The member with the lowest rank is the next parent."""
+        return float(self.cost * (1 + self.children) ** AGEING)
+
+
+class Population:
+    """Runs that fail in the same way, at first only `record`.
+
+    `crossings` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on what was added;
+    another `number` gives an independent search.
+    """
+
+    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], number: int) -> None:
+        self._scenario = scenario
+        self._crossings = crossings
+        self._random = Random(keyed_integer(record.schedule.seed, "population", number))
+        self._members: list[_Member] = []
+        self._work: dict[_Source, float] = {}
+        self._level = 0.0
+        self.add(record)
+
+    def add(self, record: Record) -> None:
+        """Admit a failing run, unless the same run is a member already."""
+        if all(member.record.digest != record.digest for member in self._members):
+            self._members = sorted([*self._members, _Member(record, _cost(record))], key=_Member.rank)[:CAPACITY]
+
+    def propose(self) -> tuple[Record, Schedule]:
+        """A member, and the next candidate, which is derived from it."""
+        parent = min(self._members, key=_Member.rank)
+        record = parent.record
+        source = min(self._sources(record), key=lambda source: self._work.get(source, 0.0))
+        candidate = source(record, self._scenario, self._crossings, self._random)
+        # A source that has just become applicable starts level with the others, so that it does not crowd them out.
+        self._level = max(self._level, self._work.get(source, 0.0))
+        self._work[source] = self._level + _effort(candidate) / (2 if source in (mutated, other_calls) else 1)
+        parent.children += 1
+        return record, candidate
+
+    def _sources(self, record: Record) -> list[_Source]:
+        """The ways to get a candidate that suit this parent."""
+        parent = record.schedule
+        sources: list[_Source] = [mutated, tail, generated]
+        if noisy(parent) and len(parent.actions) <= READABLE:
+            sources += [denoised, _troubled]
+        faults = sum(isinstance(action, Inject) for action in parent.actions)
+        if faults > 2:
+            sources.append(leader_crashes)
+        if faults > READABLE and replacements(self._scenario) is not None:
+            sources.append(one_round)
+        if replacements(self._scenario) is not None and len(named_calls(record)) > 2:
+            sources.append(quick_failovers)
+        if len(parent.actions) - faults > max(faults, 3):
+            sources.append(other_calls)
+        if contends(self._scenario):
+            sources.append(contenders)
+        return sources
+
+
+def _troubled(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+    return troubled(record.schedule, scenario, crossings, random.getrandbits(32))
+
+
+def _effort(candidate: Schedule) -> float:
+    """An estimate of the work of running a candidate, in virtual seconds of an idle system; five actions count as one."""
+    return LINGER + max((action.at for action in candidate.actions), default=0.0) + len(candidate.actions) / 5
+
+
+def _cost(record: Record) -> float:
+    """The size of a run, in actions.  Noise counts less than in `ordering.py`: a short noisy run is a better parent than a long quiet
+    one."""
+    schedule = record.schedule.replace(actions=without_idle(record))
+    return 1 + load(schedule) - (DRAWN - 1) * bool(schedule.noise) + SECOND * record.ended

@@ -1,0 +1,84 @@
+"""Shrinking candidates in which one or two long faults replace all the faults and noise of a failing run.
+
+Many failures need a host to be away long enough for the others to go on without it.  A generated schedule often gets there by accident: a
+dozen brief crashes, a slow disk and a lost message add up to the outage.  Deleting any one of them ends the outage early, so delta
+debugging is stuck, and every edit that keeps some of these faults keeps the wrong ones.
+
+A candidate here keeps only the calls.  It places them in each period of an outage: before it, in flight when it begins, during it, and
+after the recovery.  It has more calls than it needs, which makes a failure likelier; delta debugging removes the others easily.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from random import Random
+
+from msgspec.structs import replace
+
+from ...sim.aim import UNSYNCED
+from ...sim.fault import ANY
+from ...sim.mix import drawn
+from ...sim.noise import keyed_integer
+from ...sim.scenario import Scenario
+from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ..calibration import log_uniform
+from ..generate import fault_mix
+from .denoise import quiet
+from .resample import Clues
+from .simplify import time_of, without_repeats
+from .swap import redrawn
+
+__all__ = ["one_call_each", "outage"]
+
+SHORTEST, LONGEST = 0.3, 2.0
+"""Virtual seconds that an outage lasts.  The bundled fault mixes have the same upper limit."""
+
+CALLS_AFTER, GAP = 5, 0.2
+"""How often the decisive call is repeated after the last outage, and the virtual seconds between the repetitions."""
+
+
+def one_call_each(clues: Clues) -> Schedule:
+    """Return a schedule without faults that has one call of each operation.  Its trace shows the hosts that each operation asks."""
+    calls = {call.operation: call for call in clues.calls}.values()
+    return quiet(clues.schedule).replace(actions=tuple(replace(call, at=0.5 * place) for place, call in enumerate(calls, 1)))
+
+
+def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[str]], number: int) -> Schedule:
+    """Return the `number`-th candidate.  The failing run must have calls, and the scenario must have faults.
+
+    `asked` gives the hosts that each operation asks.  A fault mostly targets one that a call in flight asks.
+    """
+    random = Random(keyed_integer(clues.seed, "outage", number))
+    clients, cast = scenario.client_names(), scenario.cast()
+    *named, decisive = clues.named or clues.calls
+    actions: list[Action] = []
+
+    def add_call(at: float, client: str) -> Call:
+        # The evidence names only the calls that show the failure.  Others may be needed to cause it.
+        call = replace(random.choice(named if named and random.random() < 0.5 else clues.calls), at=round(at, 3), client=client)
+        actions.append(redrawn(call, clues.schedule, scenario, random, largest=False) if random.random() < 0.4 else call)
+        return call
+
+    start = end = round(random.uniform(0.3, 1.0), 3)
+    if random.random() < 0.5:
+        add_call(start / 2, clients[-1])
+    for turn in range(random.choice([1, 1, 2])):
+        in_flight = add_call(start, clients[turn % len(clients)])
+        others = [client for client in clients if client != in_flight.client] or clients
+        fault = drawn(random.choice(fault_mix(scenario, clues.schedule.mutant)), random, cast)
+        fault = replace(fault, duration=round(log_uniform(random, SHORTEST, LONGEST), 2))
+        boundary = None
+        if getattr(fault, "target", None) in (ANY, *cast.hosts, *cast.roles):
+            servers = asked.get(in_flight.operation) if random.random() < 0.7 else None
+            target = random.choice(servers or [*cast.hosts, *cast.roles])
+            fault = replace(fault, target=target)
+            boundary = random.choice([None, None, Boundary(target, "send"), Boundary(target, UNSYNCED)])
+        actions.insert(-1, Inject(start, fault, boundary))
+        for _ in range(random.choice([2, 4, 8])):
+            add_call(start + random.uniform(0.0, fault.duration), random.choice(others))
+        end = max(end, start + fault.duration)
+        start = round(start + fault.duration * random.uniform(0.0, 1.3), 3)
+    for place in range(CALLS_AFTER):
+        at = round(end + GAP * (place + random.random()), 3)
+        actions.append(replace(decisive, at=at, client=clients[place % len(clients)]))
+    return quiet(clues.schedule).replace(seed=number, actions=without_repeats(sorted(actions, key=time_of), scenario))

@@ -1,0 +1,134 @@
+"""Immigrants: short, new schedules without noise, for the evolutionary search in `evolve.py`.
+
+A mutation stays close to its parent, so it cannot leave a failure that rests on a chain of coincidences.  An immigrant looks for another
+way to the same failure.  It keeps the fault budget and the settings of the failing run, and at most a few of its actions.
+
+Each function is a source of candidates: it gets the parent's record, the scenario, the boundaries to which faults may be moved, and the
+search's random numbers.  Only a run can tell whether a candidate fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+
+from msgspec.structs import replace
+
+from ...sim.fault import ANY, Fault
+from ...sim.mix import AT_ONCE, drawn
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ..calibration import Crossing, log_uniform
+from ..generate import contended, fault_mix, generate, replacements
+from ..generate import crossings as census
+from ..nemeses.double_crash import CRASHES
+from ..nemeses.leader_churn import prefer_killpoints
+from .denoise import quiet
+from .idle_actions import without_idle
+from .mutations import mutated
+from .ordering import READABLE
+from .resample import named_calls
+from .simplify import time_of
+
+__all__ = ["contenders", "generated", "leader_crashes", "one_round", "quick_failovers"]
+
+PREFIX = 20
+"""How many actions of a generated schedule an immigrant takes."""
+
+
+def generated(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """The beginning of a generated schedule."""
+    fresh = generate(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant)
+    return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
+
+
+def contenders(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """Clients contend under partial broadcasts, or across a bridge: that one fault may do what took several cuts and much noise."""
+    fresh = contended(scenario, random.getrandbits(32), mutant=record.schedule.mutant, bridged=random.random() < 0.4)
+    return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
+
+
+def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """Each new leader crashes at a boundary; a mutation if the scenario has no leader that may crash."""
+    known = replacements(scenario)
+    if known is None or not known.after or (crash := _leader_crash(record, scenario, random)) is None:
+        return mutated(record, scenario, crossings, random)
+    leader = scenario.roles[0]
+    events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
+    downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
+    # Armed together, the crashes leave no leader undisturbed.  The last is armed later, so that the run lasts until the others have struck.
+    times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]
+    actions = tuple(
+        Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events)))
+        for at in times
+    )
+    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
+
+
+def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """A few of the calls that the evidence names, close together, while leaders restart; a mutation if none may crash.
+
+    The first leader mostly falls in the middle of the first call, whose client is left in doubt and tries again.  A restart changes the
+    leader sooner than a time-out does, so it may do what took a slow network and several cuts.
+    """
+    known, crash = replacements(scenario), _leader_crash(record, scenario, random)
+    if known is None or crash is None:
+        return mutated(record, scenario, crossings, random)
+    leader, clients = scenario.roles[0], scenario.client_names()
+    calls = _few(named_calls(record), random)
+    at, gap = known.seconds * random.uniform(2.0, 4.0), known.seconds * log_uniform(random, 0.3, 2.0)
+    actions: list[Action] = []
+    for place, call in enumerate(calls):
+        at += 3 * known.seconds * (place == len(calls) - 1 and random.random() < 0.7)  # the last looks at what has come of it
+        # The first client may wait for long, and calls nobody meanwhile.
+        actions.append(replace(call, at=round(at, 3), client=random.choice(clients[1:] or clients) if place else clients[0]))
+        at += gap * random.random()
+    times = [action.at for action in actions[:-1]]
+    places = [crossing for crossing in census(scenario) if crossing.role == leader]
+    serving = [crossing for crossing in places if crossing.sort == "killpoint"] or places
+    for number in range(READABLE - len(calls)):
+        fault = replace(crash, duration=AT_ONCE)
+        if serving and random.random() < (0.2 if number else 0.7):
+            actions.insert(0, Inject(random.choice(times) if number else times[0], fault, Boundary(leader, random.choice(serving).event)))
+        else:
+            actions.append(Inject(round(random.choice(times) + gap * random.random(), 3), fault))
+    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=tuple(sorted(actions, key=time_of)))
+
+
+def _few(calls: Sequence[Call], random: Random) -> list[Call]:
+    """Three to five of these calls, different ones first, by time; half of the time all but the first are shuffled."""
+    shuffled = random.sample(calls, len(calls))
+    different = list({repr((call.operation, call.arguments)): call for call in shuffled}.values())
+    few = sorted([*different, *(call for call in shuffled if call not in different)][: random.choice([3, 4, 4, 4, 5])], key=time_of)
+    if random.random() < 0.5:
+        few[1:] = random.sample(few[1:], len(few) - 1)
+    return few
+
+
+def _leader_crash(record: Record, scenario: type[Scenario], random: Random) -> Fault | None:
+    """A crash of the leader, of a kind that the scenario has; None if it has none, or the one drawn is for a host outside of the system."""
+    cast = scenario.cast()
+    kinds = [kind for kind in fault_mix(scenario, record.schedule.mutant) if kind[0] in CRASHES]
+    crash = drawn(random.choice(kinds), random, cast) if kinds else None
+    if crash is None or getattr(crash, "target", None) not in (ANY, *cast.hosts, *cast.roles):
+        return None
+    return replace(crash, target=cast.roles[0])
+
+
+def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+    """One of the parent's faults that strike at a time, one that waits for a boundary, and its last call; a mutation if it lacks a sort.
+
+    Many changes of leader may only serve to get round a setting under which a single one does no harm.  So about half of the settings
+    become the simplest.
+    """
+    known, actions = replacements(scenario), without_idle(record)
+    faults = [action for action in actions if isinstance(action, Inject)]
+    timed, waiting = [one for one in faults if one.boundary is None], [one for one in faults if one.boundary is not None]
+    if known is None or not timed or not waiting:
+        return mutated(record, scenario, crossings, random)
+    at = round(known.seconds * random.uniform(2.0, 4.0), 3)
+    calls = [replace(action, at=2 * at) for action in actions if isinstance(action, Call)]
+    few = (replace(random.choice(timed), at=at), replace(random.choice(waiting), at=at), *calls[-1:])
+    simplest = {name: values[0] for name, values in scenario.settings.items() if random.random() < 0.5}
+    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=few, settings={**record.schedule.settings, **simplest})

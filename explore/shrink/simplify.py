@@ -1,0 +1,179 @@
+"""Simpler and other forms of schedules: what the shrinker tries.  All of it is pure; whether a form still fails is for a run to say."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import count, pairwise
+from random import Random
+
+import msgspec
+
+from ...properties.history import Value
+from ...sim.fault import ANY, Fault
+from ...sim.faults import Delay, Duplicate, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder
+from ...sim.record import Strike
+from ...sim.scenario import OperationSpec, Scenario, unique
+from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule
+from ...sim.trace import TraceEvent
+
+__all__ = [
+    "lulls", "moved", "pinned", "renumbered", "simpler_actions", "simpler_faults", "stretched", "time_of", "variant", "without_life",
+    "without_repeats",
+]  # fmt: skip
+
+SHORTEST_LULL = 0.0002
+"""Seconds; what lies between is as good as at once."""
+
+
+def variant(schedule: Schedule, number: int, scenario: type[Scenario]) -> Schedule:
+    """The same actions under another seed, which moves what programs draw themselves (time-outs); some with other settings or
+    durations, too.
+
+    Where a run depends on noise, it seldom depends on *that* noise: it needed some luck, and a quiet run may have it as well.
+    """
+    random = Random(number)
+    if number % 3 == 1:
+        settings = {name: random.choice(list(values)) for name, values in scenario.settings.items()}
+        schedule = schedule.replace(settings=settings)
+    if number % 3 == 2:
+        stretch = random.choice([0.5, 2.0])
+        schedule = schedule.replace(actions=tuple(stretched(action, stretch) for action in schedule.actions))
+    return schedule.replace(seed=number)
+
+
+def pinned(action: Action, strike: Strike | None) -> Action:
+    """A fault that waits for a boundary, armed only when it struck; `any` host becomes the one that it struck."""
+    if not isinstance(action, Inject) or action.boundary is None or strike is None:
+        return action
+    fault, boundary = action.fault, msgspec.structs.replace(action.boundary, ordinal=1)
+    if boundary.host == ANY == getattr(fault, "target", None) and strike.hosts:
+        fault = msgspec.structs.replace(fault, target=strike.hosts[0])
+        boundary = msgspec.structs.replace(boundary, host=strike.hosts[0])
+    return Inject(strike.time, fault, boundary)
+
+
+def simpler_actions(action: Action) -> Iterator[Action]:
+    """Simpler forms of one action, the simplest first."""
+    if isinstance(action, Call):
+        return
+    boundary = action.boundary
+    if boundary is not None:
+        if getattr(action.fault, "target", None) != ANY:  # who is struck then is the one at the boundary
+            yield Inject(action.at, action.fault)
+        if boundary.phase:
+            yield Inject(action.at, action.fault, msgspec.structs.replace(boundary, phase=""))
+        for ordinal in range(1, min(boundary.ordinal, 4)):
+            yield Inject(action.at, action.fault, msgspec.structs.replace(boundary, ordinal=ordinal))
+    for fault in simpler_faults(action.fault):
+        yield Inject(action.at, fault, boundary)
+
+
+def renumbered(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
+    """What must be unique counted from 1, in the order of the calls."""
+    numbers = count(1)
+    specs = scenario.operations()
+    actions = tuple(_with_unique(action, specs, lambda _: next(numbers)) for action in schedule.actions)
+    return schedule.replace(actions=actions)
+
+
+def without_life(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
+    """The schedule without the stop at this place, and what noise does to later lives of its host told of the lives before them.
+
+    The same schedule if the action there stopped no host.
+    """
+    stops = {strike.action: strike for strike in strikes if strike.struck and strike.hosts and _stops(schedule.actions[strike.action])}
+    if place not in stops:
+        return schedule
+    host = stops[place].hosts[0]
+    ended = sum(host in strike.hosts and strike.index <= stops[place].index for strike in stops.values())
+
+    def told(noise: Override) -> Override:
+        if isinstance(noise, DiskNoise):
+            return noise  # which is counted over all lives
+        whose = noise.sender if isinstance(noise, MessageNoise) else noise.host
+        return msgspec.structs.replace(noise, incarnation=noise.incarnation - (whose == host and noise.incarnation > ended))
+
+    actions = schedule.actions[:place] + schedule.actions[place + 1 :]
+    return schedule.replace(actions=actions, overrides=tuple(map(told, schedule.overrides)))
+
+
+def _stops(action: Action) -> bool:
+    """True if this action ends the life of a host."""
+    return isinstance(action, Inject) and isinstance(action.fault, Kill | PowerLoss)
+
+
+def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tuple[Action, ...]:
+    """What must be unique and is not, in a schedule that was pieced together, gets numbers that no call has.
+
+    Else a duplicate could be of the shrinker's own making.
+    """
+    values = [value for action in actions if isinstance(action, Call) for value in action.arguments.values()]
+    unused = count(1 + max((value for value in values if isinstance(value, int)), default=0))
+    seen: set[Value] = set()
+
+    def fresh(value: Value) -> Value:
+        value = next(unused) if value in seen else value
+        seen.add(value)
+        return value
+
+    specs = scenario.operations()
+    return tuple(_with_unique(action, specs, fresh) for action in actions)
+
+
+def _with_unique(action: Action, specs: Mapping[str, OperationSpec], change: Callable[[Value], Value]) -> Action:
+    """The action with what must be unique in it changed."""
+    if not isinstance(action, Call):
+        return action
+    described = specs[action.operation].arguments
+    changed = {name: change(value) if described.get(name) is unique else value for name, value in action.arguments.items()}
+    return msgspec.structs.replace(action, arguments=changed)
+
+
+def stretched(action: Action, factor: float) -> Action:
+    """A fault that lasts longer or shorter; calls as they are."""
+    if isinstance(action, Call):
+        return action
+    duration = round(action.fault.duration * factor, 4)
+    return Inject(action.at, msgspec.structs.replace(action.fault, duration=duration), action.boundary)
+
+
+def moved(action: Action, at: float) -> Action:
+    """The same action at another time (virtual seconds)."""
+    return msgspec.structs.replace(action, at=at)
+
+
+def lulls(trace: Sequence[TraceEvent], host: str, since: float) -> Iterator[float]:
+    """Moments in the middle between two things that happen to a host."""
+    times = sorted({event.time for event in trace if event.host == host and event.time >= since})
+    return (round((time + later) / 2, 4) for time, later in pairwise(times) if later - time > SHORTEST_LULL)
+
+
+def time_of(action: Action) -> float:
+    """When an action happens, or is armed."""
+    return action.at
+
+
+def simpler_faults(fault: Fault) -> Iterator[Fault]:
+    """Simpler forms of a fault: a gentler kind, plainer parameters, a shorter duration."""
+    if isinstance(fault, PowerLoss):
+        yield Kill(target=fault.target, duration=fault.duration)
+        if fault.keep != "none":
+            yield msgspec.structs.replace(fault, keep="none")
+        if fault.keep not in ("none", "all"):
+            yield msgspec.structs.replace(fault, keep="all")
+    if isinstance(fault, Partition) and fault.shape != "isolate":
+        yield msgspec.structs.replace(fault, shape="isolate")
+    if isinstance(fault, Delay) and fault.jitter:
+        yield msgspec.structs.replace(fault, jitter=0.0)
+    if isinstance(fault, Duplicate | Reorder | PartialBroadcast) and fault.seconds:
+        yield msgspec.structs.replace(fault, seconds=0.0)
+    if isinstance(fault, Loss | Duplicate | Reorder | PartialBroadcast) and fault.rate != 1.0:
+        yield msgspec.structs.replace(fault, rate=1.0)  # no luck in it
+    for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
+        if duration < fault.duration or (duration == 0.0 and fault.duration):
+            yield msgspec.structs.replace(fault, duration=duration)
+    for name in fault.__struct_fields__:
+        value = getattr(fault, name)
+        if isinstance(value, float):
+            plain = dict.fromkeys(float(f"{value:.{digits}g}") for digits in (1, 2))
+            yield from (msgspec.structs.replace(fault, **{name: each}) for each in plain if each != value)
