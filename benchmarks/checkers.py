@@ -42,7 +42,7 @@ from killpoint.properties import (
     VersionedRegister,
 )
 from killpoint.properties.history import Value
-from killpoint.properties.linearizability import Analysis, analyse
+from killpoint.properties.linearizability.checker import Analysis, analyse
 
 CLIENTS = 50
 SMALL, LARGE = 100_000, 1_000_000

@@ -25,8 +25,8 @@ from killpoint.properties.consistency import (
     SessionGuarantee,
 )
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.independent import Independent
-from killpoint.properties.registers import Register
+from killpoint.properties.models.independent import Independent
+from killpoint.properties.models.registers import Register
 
 REGISTERS = Independent(Register())
 STEPS = 300_000

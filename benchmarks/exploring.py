@@ -26,7 +26,7 @@ from killpoint import Call, Client, Host, Scenario, Schedule, operation, unique
 from killpoint.explore.campaign.batch import Campaign, run_for_parent
 from killpoint.explore.campaign.executors import processes
 from killpoint.properties import Complete, Linearizable, Register
-from killpoint.properties.garbage import settled
+from killpoint.properties._support.gc_control import settled
 from killpoint.sim.session import run
 
 OPERATIONS = 100

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.properties.output import write_whole
+from killpoint.properties._support.atomic_write import write_whole
 from killpoint.sim.scenario import Scenario
 
 GUIDE = Path(__file__).resolve().parent.parent / "docs" / "guide.md"

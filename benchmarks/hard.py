@@ -30,7 +30,7 @@ from rich.table import Table
 from searching import saturated
 
 from killpoint.properties import CasRegister, Operation, Outcome, Register, Specification
-from killpoint.properties.linearizability import analyse
+from killpoint.properties.linearizability.checker import analyse
 
 SEEDS = 10
 VALUES = 5

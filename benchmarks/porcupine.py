@@ -30,7 +30,7 @@ from rich.table import Table
 
 from killpoint.properties import CasRegister, KeyValue, Operation, Outcome, Register, Specification
 from killpoint.properties.history import Complete, History, Invoke, Value
-from killpoint.properties.linearizability import analyse
+from killpoint.properties.linearizability.checker import analyse
 from killpoint.properties.writers import ExportError, write_as
 
 LIMIT = 60

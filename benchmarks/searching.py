@@ -15,8 +15,8 @@ from itertools import count
 
 from killpoint.properties import CasRegister, KeyValue, Operation, Outcome, Register, Specification
 from killpoint.properties.history import Value
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
 
 
 def saturated(

@@ -25,7 +25,7 @@ from rich.console import Console
 from rich.table import Table
 
 from killpoint import Host, sqlite
-from killpoint.properties.output import write_whole
+from killpoint.properties._support.atomic_write import write_whole
 from killpoint.sim.aim import Armed
 from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.world import World

@@ -39,7 +39,7 @@ from killpoint.explore.finding import LIMIT
 from killpoint.explore.generate import crossings, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.ordering import READABLE
-from killpoint.properties.output import write_whole
+from killpoint.properties._support.atomic_write import write_whole
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario

@@ -21,8 +21,8 @@ from types import MappingProxyType
 
 import msgspec
 
+from ..properties._support.atomic_write import write_whole
 from ..properties.graph_check import GraphCheck
-from ..properties.output import write_whole
 from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.tally import Tally
 from ..report.text import conditions_text, failing_lines, run_lines

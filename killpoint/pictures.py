@@ -1,7 +1,7 @@
 """Pictures of histories: what `killpoint check --html` writes, and what a notebook shows.
 
 The picture looks for orders anew, in every part of the object, and does so for at most `PATIENCE` seconds, or less if the check had less:
-a verdict may need no order (see `properties/orders.py`), and nobody waits a minute for a line in a picture.
+a verdict may need no order (see `properties/linearizability/linearizations.py`), and nobody waits a minute for a line in a picture.
 
 These orders go with real time.  One that explains a history explains it to every weaker model too; that there is none says nothing of
 those, so then the operations stand without an order, and what the weaker model found wrong is marked.
@@ -16,14 +16,14 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from .checking import Examined, Question, as_meant, check, examine
+from .properties._support.atomic_write import write_whole
 from .properties.graph_properties import GraphProperty
 from .properties.history import Event, History, Operation
-from .properties.independent import Independent
 from .properties.isolation import Isolation, explained
 from .properties.isolation import analyse as analyse_transactions
-from .properties.linearizability import Linearizable
-from .properties.orders import orders_of
-from .properties.output import write_whole
+from .properties.linearizability.checker import Linearizable
+from .properties.linearizability.linearizations import orders_of
+from .properties.models.independent import Independent
 from .properties.refusals import refused
 from .properties.specification import Specification, SpecificationError
 from .properties.verdict import Status, Verdict

@@ -20,11 +20,11 @@ from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning
 from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .pictures import Picture, draw
+from .properties._support.atomic_write import write_whole
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
 from .properties.history import History
-from .properties.linearizability import Linearizable
-from .properties.output import write_whole
+from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
 from .report.past import fault_events, past_lines
 from .report.spacetime import spacetime_fragment, spacetime_html

@@ -16,26 +16,26 @@ assert __name__.startswith("killpoint."), (
 __path__[:] = map(os.path.realpath, __path__)
 
 if TYPE_CHECKING:
-    from .bags import UnorderedQueue
-    from .common import Converges, NoCrash, NoDuplicates
-    from .containers import FifoQueue, PriorityQueue, Stack
-    from .counter import Counter
     from .graph_cycles import find_cycle
     from .graph_properties import GraphProperty, Violation, graph_property, ordered_pairs
     from .history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Operation, Outcome, Value
+    from .invariants.recovery import Durable, Progress, Terminal
+    from .invariants.revocation import RevocationEnforced
+    from .invariants.safety import Converges, NoCrash, NoDuplicates
+    from .invariants.selectors import Selector
     from .isolation import Isolation
-    from .ledger import IssuanceLedger
-    from .linearizability import Linearizable
-    from .locks import FencedMutex, OwnedMutex, ReentrantMutex
-    from .recovery import Durable, Progress, Terminal
-    from .registers import CasRegister, MultiRegister, Register
-    from .revocation import RevocationEnforced
-    from .selectors import Selector
-    from .sets import GrowSet, Set
+    from .linearizability.checker import Linearizable
+    from .models.counter import Counter
+    from .models.kv import KeyValue, Mutex
+    from .models.ledger import IssuanceLedger
+    from .models.locks import FencedMutex, OwnedMutex, ReentrantMutex
+    from .models.queues import FifoQueue, PriorityQueue, Stack
+    from .models.registers import CasRegister, MultiRegister, Register
+    from .models.sets import GrowSet, Set
+    from .models.unordered_queue import UnorderedQueue
+    from .models.versioned_register import VersionedRegister
     from .specification import Call, Refusal, Specification, SpecificationError
-    from .stores import KeyValue, Mutex
     from .verdict import Evidence, Monitor, Property, Status, Verdict, verdict_of
-    from .versions import VersionedRegister
     from .workloads import (
         Bank,
         CausalReverse,
@@ -127,26 +127,26 @@ __all__ = [
 ]
 
 _HOMES = {
-    "bags": ("UnorderedQueue",),
-    "common": ("Converges", "NoCrash", "NoDuplicates"),
-    "containers": ("FifoQueue", "PriorityQueue", "Stack"),
-    "counter": ("Counter",),
+    "models.unordered_queue": ("UnorderedQueue",),
+    "invariants.safety": ("Converges", "NoCrash", "NoDuplicates"),
+    "models.queues": ("FifoQueue", "PriorityQueue", "Stack"),
+    "models.counter": ("Counter",),
     "graph_cycles": ("find_cycle",),
     "graph_properties": ("GraphProperty", "Violation", "graph_property", "ordered_pairs"),
     "history": ("Complete", "Event", "History", "HistoryError", "Incident", "Invoke", "Observe", "Operation", "Outcome", "Value"),
     "isolation": ("Isolation",),
-    "ledger": ("IssuanceLedger",),
-    "linearizability": ("Linearizable",),
-    "locks": ("FencedMutex", "OwnedMutex", "ReentrantMutex"),
-    "recovery": ("Durable", "Progress", "Terminal"),
-    "registers": ("CasRegister", "MultiRegister", "Register"),
-    "revocation": ("RevocationEnforced",),
-    "selectors": ("Selector",),
-    "sets": ("GrowSet", "Set"),
+    "models.ledger": ("IssuanceLedger",),
+    "linearizability.checker": ("Linearizable",),
+    "models.locks": ("FencedMutex", "OwnedMutex", "ReentrantMutex"),
+    "invariants.recovery": ("Durable", "Progress", "Terminal"),
+    "models.registers": ("CasRegister", "MultiRegister", "Register"),
+    "invariants.revocation": ("RevocationEnforced",),
+    "invariants.selectors": ("Selector",),
+    "models.sets": ("GrowSet", "Set"),
     "specification": ("Call", "Refusal", "Specification", "SpecificationError"),
-    "stores": ("KeyValue", "Mutex"),
+    "models.kv": ("KeyValue", "Mutex"),
     "verdict": ("Evidence", "Monitor", "Property", "Status", "Verdict", "verdict_of"),
-    "versions": ("VersionedRegister",),
+    "models.versioned_register": ("VersionedRegister",),
     "workloads": (
         "Bank",
         "CausalReverse",

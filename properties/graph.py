@@ -30,8 +30,8 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
+from ._support.atomic_write import write_whole
 from .history import History, Incident, Invoke, Observe, Operation, Value, clients_of, render
-from .output import write_whole
 
 if TYPE_CHECKING:
     import networkx as nx

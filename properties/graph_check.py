@@ -12,12 +12,12 @@ from itertools import pairwise
 from textwrap import shorten
 from typing import Literal
 
-from .common import NoDuplicates
 from .graph import HistoryGraph, Node, duplicates, events_of, graph_of, operations_of, subgraph_of
 from .graph_cycles import Counterexample, NotCoveredError, covers, find_cycle
 from .history import History, Operation, Value, render
-from .linearizability import Linearizable
-from .selectors import results_of
+from .invariants.safety import NoDuplicates
+from .invariants.selectors import results_of
+from .linearizability.checker import Linearizable
 from .verdict import Evidence, Property, Status, Verdict
 
 __all__ = ["GraphCheck", "check_on_graph", "find_duplicate"]

@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from .graph import HistoryGraph, Node, operations_of, subgraph_of
 from .history import Operation, Outcome, Value, render
-from .independent import Independent
-from .registers import CasRegister, Register
+from .models.independent import Independent
+from .models.kv import KeyValue
+from .models.registers import CasRegister, Register
 from .specification import Specification, overridden
-from .stores import KeyValue
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -27,7 +27,7 @@ from typing import ClassVar, TypeAlias, cast
 import msgspec
 
 from .history import Event, Incident, Observe
-from .selectors import excused
+from .invariants.selectors import excused
 from .verdict import Evidence, Status, Verdict
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]

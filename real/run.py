@@ -19,8 +19,8 @@ import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
-from ..properties.common import NoCrash
 from ..properties.history import History
+from ..properties.invariants.safety import NoCrash
 from ..sim import codec
 from ..sim.aim import Armed
 from ..sim.asked import asked

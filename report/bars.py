@@ -11,12 +11,12 @@ from itertools import chain
 
 import msgspec
 
-from ..properties.constructions import Expired, never
+from ..properties._support.time_format import timed
 from ..properties.history import Event, Invoke, Operation, Outcome, render
 from ..properties.isolation import Anomaly, deeds
-from ..properties.orders import Order, Part
+from ..properties.linearizability.direct_orders import Expired, never
+from ..properties.linearizability.linearizations import Order, Part
 from ..properties.specification import State
-from ..properties.times import timed
 from ..properties.verdict import Status
 from .incidents import bands_of
 from .lanes import MANY, lanes_of

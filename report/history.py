@@ -14,10 +14,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..properties.constructions import Expired, never
 from ..properties.history import Event, Operation
 from ..properties.isolation import Anomaly
-from ..properties.orders import Part
+from ..properties.linearizability.direct_orders import Expired, never
+from ..properties.linearizability.linearizations import Part
 from ..properties.specification import State
 from ..properties.verdict import Status, Verdict
 from .bars import bars
@@ -45,7 +45,8 @@ def history_html(
 ) -> str:
     """The page.
 
-    `events` are asked for incidents only; `operations` are drawn.  `parts` come with their orders (`properties/orders.py`), `initial` is
+    `events` are asked for incidents only; `operations` are drawn.  `parts` come with their orders
+    (`properties/linearizability/linearizations.py`), `initial` is
     the state in which each begins; `anomalies` and `counts` are those of an analysis of transactions.  Once `expired` no more states
     are told, which matters where each is as large as the history.
     """

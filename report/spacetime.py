@@ -19,7 +19,7 @@ from re import sub
 
 import msgspec
 
-from ..properties.times import tells
+from ..properties._support.time_format import tells
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record, Strike
 from ..sim.schedule import Call

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from ..properties._support.time_format import spans
 from ..properties.history import History, Operation, Outcome, render
-from ..properties.times import spans
 from ..properties.verdict import SAID, Verdict
 from .wording import clean, result_text
 

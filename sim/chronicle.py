@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from ..properties._support.interruption import Interrupted
 from ..properties.history import EVENTS, Event, Incident, Observe, Value
-from ..properties.patience import Interrupted
 from ..properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from .digest import Digest, canonical
 from .monitoring import PropertyError, Undecided, checked, misjudged

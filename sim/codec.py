@@ -30,8 +30,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from ..properties._support.atomic_write import write_whole
 from ..properties.history import Value
-from ..properties.output import write_whole
 from .fault import Fault
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise

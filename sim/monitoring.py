@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ..properties._support.interruption import Interrupted, Judgement
 from ..properties.history import Complete, Event, Incident, Invoke, render
-from ..properties.patience import Interrupted, Judgement
 from ..properties.verdict import Monitor, Periodic, Property, Status, Verdict
 from .authors import AuthorError, at, told
 from .frames import defined_at
@@ -58,7 +58,7 @@ def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Eve
 
 
 def finished(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
-    """A monitor's last word; `unknown` if whoever has it judge does not wait any longer (see `properties/patience.py`).
+    """A monitor's last word; `unknown` if whoever has it judge does not wait any longer (see `properties/_support/interruption.py`).
 
     Raises:
         PropertyError: it has none.

@@ -17,8 +17,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
-from ..properties.common import NoCrash
 from ..properties.history import INFO, Complete, History, Invoke, Outcome, Value
+from ..properties.invariants.safety import NoCrash
 from ..properties.verdict import Property
 from .aim import Armed
 from .asked import asked

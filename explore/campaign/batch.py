@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ...properties.patience import watching
+from ...properties._support.interruption import watching
 from ...report.tally import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-from ...properties.patience import Interrupted, Judgement, watching
+from ...properties._support.interruption import Interrupted, Judgement, watching
 from ...sim.chronicle import Chronicle
 from .sampling_timer import TICK
 

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from ...properties.patience import watching
+from ...properties._support.interruption import watching
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
 from .batch import Batch, Campaign, run_for_parent

@@ -5,7 +5,7 @@ It is said before the campaign.
 
 from __future__ import annotations
 
-from ...properties.recovery import Progress
+from ...properties.invariants.recovery import Progress
 from ...sim.scenario import Scenario
 
 __all__ = ["pointless"]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from ...properties.output import write_whole
+from ...properties._support.atomic_write import write_whole
 from ...report.crashes import Row
 from ..campaign.sources import LocalSources, Source
 from .points import KILL, KINDS, Crash, Outcome

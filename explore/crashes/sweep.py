@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
-from ...properties.garbage import settled
+from ...properties._support.gc_control import settled
 from ...properties.verdict import Status
 from ...sim.authors import AuthorError, told
 from ...sim.interpose.switch import rebind_imported_names

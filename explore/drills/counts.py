@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
-from ...properties.common import NoDuplicates
 from ...properties.history import Incident, Operation, Outcome, Value
-from ...properties.linearizability import Linearizable
-from ...properties.recovery import Durable, Terminal
-from ...properties.selectors import Selector, arguments_of, listed, results_of
+from ...properties.invariants.recovery import Durable, Terminal
+from ...properties.invariants.safety import NoDuplicates
+from ...properties.invariants.selectors import Selector, arguments_of, listed, results_of
+from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Status, Verdict
 from ...report.drill import Counts
 from ...report.wording import clean

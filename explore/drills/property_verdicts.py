@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...properties.common import NoCrash
-from ...properties.linearizability import Linearizable
+from ...properties.invariants.safety import NoCrash
+from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
 from ...sim.authors import told
 from ...sim.monitoring import PropertyError, judged

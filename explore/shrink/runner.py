@@ -11,7 +11,7 @@ from hashlib import blake2b
 from typing import TypeVar
 
 from ...properties.history import Incident
-from ...properties.linearizability import Linearizable
+from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Status, verdict_of
 from ...sim.record import Record
 from ...sim.scenario import Scenario

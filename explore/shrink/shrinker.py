@@ -46,7 +46,7 @@ from itertools import islice
 
 import msgspec
 
-from ...properties.garbage import settled
+from ...properties._support.gc_control import settled
 from ...sim.aim import UNSYNCED
 from ...sim.disk_faults import Scar
 from ...sim.faults import Kill, PowerLoss

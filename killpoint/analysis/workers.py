@@ -21,8 +21,8 @@ from types import FrameType
 
 from ..explore.campaign.check_timeout import Patience, listening, longest
 from ..explore.campaign.sampling_timer import ticking
-from ..properties.garbage import settled
-from ..properties.patience import watching
+from ..properties._support.gc_control import settled
+from ..properties._support.interruption import watching
 from ..sim.authors import AuthorError
 from ..sim.interpose.switch import rebind_imported_names
 from ..sim.scenario import ScenarioError

@@ -12,20 +12,20 @@ from itertools import chain
 
 import msgspec
 
-from ..properties.conflict import NEVER_ADDED, NEVER_PUT, returned
-from ..properties.counter import SIGNS, Counter
+from ..properties._support.interruption import Interrupted
 from ..properties.history import Operation, Outcome, Value, clients_of, render
-from ..properties.independent import Independent
 from ..properties.isolation import Isolation
-from ..properties.linearizability import Linearizable
-from ..properties.monitors.snapshots import unwritten
-from ..properties.patience import Interrupted
-from ..properties.readers.fields import ASKING
-from ..properties.registers import UNKNOWN, CasRegister, MultiRegister, Register
+from ..properties.linearizability.checker import Linearizable
+from ..properties.linearizability.specialized.multi_register import unwritten
+from ..properties.linearizability.specialized.register import NEVER_WRITTEN
+from ..properties.linearizability.specialized.result import NEVER_ADDED, NEVER_PUT, returned
+from ..properties.models.counter import SIGNS, Counter
+from ..properties.models.independent import Independent
+from ..properties.models.kv import KeyValue, Mutex
+from ..properties.models.registers import UNKNOWN, CasRegister, MultiRegister, Register
+from ..properties.readers.field_names import ASKING
 from ..properties.specification import Specification
-from ..properties.stores import KeyValue, Mutex
 from ..properties.verdict import Status, Verdict
-from ..properties.zones import NEVER_WRITTEN
 from .limits import Limits
 from .question import spelled
 

@@ -7,18 +7,18 @@ from dataclasses import fields
 from difflib import get_close_matches
 from typing import Any, TypeAlias
 
-from ..properties.bags import UnorderedQueue
 from ..properties.consistency import GUARANTEES
-from ..properties.containers import FifoQueue, PriorityQueue, Stack
-from ..properties.counter import Counter
 from ..properties.isolation import WORKLOADS, Isolation
-from ..properties.ledger import IssuanceLedger
-from ..properties.locks import FencedMutex, OwnedMutex, ReentrantMutex
-from ..properties.registers import CasRegister, MultiRegister, Register
-from ..properties.sets import GrowSet, Set
+from ..properties.models.counter import Counter
+from ..properties.models.kv import KeyValue, Mutex
+from ..properties.models.ledger import IssuanceLedger
+from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex
+from ..properties.models.queues import FifoQueue, PriorityQueue, Stack
+from ..properties.models.registers import CasRegister, MultiRegister, Register
+from ..properties.models.sets import GrowSet, Set
+from ..properties.models.unordered_queue import UnorderedQueue
+from ..properties.models.versioned_register import VersionedRegister
 from ..properties.specification import Call, Specification, UnknownFunctionError
-from ..properties.stores import KeyValue, Mutex
-from ..properties.versions import VersionedRegister
 from ..properties.workloads import (
     Bank,
     CausalReverse,

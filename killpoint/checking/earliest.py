@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..properties.beginnings import first_wrong, until
-from ..properties.conflict import NONE, Conflict, returned
+from ..properties._support.interruption import Interrupted
 from ..properties.history import FAIL, Operation
-from ..properties.linearizability import Linearizable, parts_of
-from ..properties.monitors import conflict
-from ..properties.patience import Interrupted
+from ..properties.linearizability.checker import Linearizable, parts_of
+from ..properties.linearizability.first_invalid_prefix import first_wrong, until
+from ..properties.linearizability.specialized import conflict
+from ..properties.linearizability.specialized.result import NONE, Conflict, returned
 from ..properties.verdict import Status, Verdict
 from .limits import Limits
 

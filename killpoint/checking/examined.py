@@ -13,25 +13,25 @@ from typing import NamedTuple
 
 import msgspec
 
+from ..properties._support.gc_control import settled
+from ..properties._support.interruption import Interrupted, Judgement
 from ..properties.consistency import GUARANTEES, BoundedStaleness, KAtomic, Regular, Safe, SequentiallyConsistent, SessionGuarantee
-from ..properties.garbage import settled
 from ..properties.graph_properties import GraphProperty
-from ..properties.guard import guarded
 from ..properties.history import History, Operation
-from ..properties.independent import Independent, keyed
 from ..properties.isolation import Isolation, Places, in_history
-from ..properties.linearizability import Linearizable
-from ..properties.locks import FencedMutex, OwnedMutex, ReentrantMutex, owned_by_process
-from ..properties.orders import Part
-from ..properties.patience import Interrupted, Judgement
+from ..properties.linearizability.checker import Linearizable
+from ..properties.linearizability.linearizations import Part
+from ..properties.models.independent import Independent, keyed
+from ..properties.models.kv import KeyValue
+from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, owned_by_process
+from ..properties.models.registers import CasRegister, Register
+from ..properties.models.sets import GrowSet, Set
+from ..properties.models.user_model import guarded
+from ..properties.models.versioned_register import VersionedRegister
 from ..properties.readers import ReadError, Told, line_of, lines_of, read_history
 from ..properties.refusals import refused
-from ..properties.registers import CasRegister, Register
-from ..properties.sets import GrowSet, Set
 from ..properties.specification import Specification, SpecificationError, UnknownFunctionError, call_of, unknown_of
-from ..properties.stores import KeyValue
 from ..properties.verdict import Status, Verdict
-from ..properties.versions import VersionedRegister
 from ..properties.workloads import ByKey, Workload, composed
 from ..recorder import Recorder
 from .advice import advised, begun, but, doubted, mistyped, overlooked, unanswered, unread

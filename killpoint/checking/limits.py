@@ -26,7 +26,7 @@ from pathlib import Path
 from types import FrameType, TracebackType
 from typing import Self
 
-from ..properties.patience import Interrupted, watching
+from ..properties._support.interruption import Interrupted, watching
 
 try:
     import resource

@@ -1,6 +1,7 @@
 """Sequential specifications of one's own by reference: `package.module:Name` or `path/to/file.py:Name`, as scenarios are found.
 
-`Name` is a class that can be made without arguments, or a specification.  It is judged with care (`properties/guard.py`): if it fails,
+`Name` is a class that can be made without arguments, or a specification.  It is judged with care (`properties/models/user_model.py`): if it
+fails,
 that is a sentence with the line in its file, and no verdict.
 """
 

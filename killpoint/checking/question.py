@@ -11,9 +11,9 @@ from typing import Self
 import msgspec
 
 from ..properties.consistency import GUARANTEES
-from ..properties.guard import guarded
 from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
+from ..properties.models.user_model import guarded
 from ..properties.specification import Specification
 from ..properties.workloads import Workload
 from .catalog import CHECKERS, CONSISTENCY, MODELS, TRANSACTIONS, Configurable, UnknownModelError, models, options_of

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 import msgspec
 
 from ..properties.history import OK, Operation, Outcome, Value
-from ..properties.linearizability import Linearizable
-from ..properties.registers import CasRegister
+from ..properties.linearizability.checker import Linearizable
+from ..properties.models.registers import CasRegister
 from ..properties.specification import Specification
 from ..properties.verdict import Status, Verdict
 from .catalog import CHECKERS, MODELS, functions_of

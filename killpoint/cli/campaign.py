@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from ..explore.campaign.results import Results, ResultsError
-from ..properties.output import write_whole
+from ..properties._support.atomic_write import write_whole
 from ..report.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
 from ..report.summary import summary_table
 from ..report.tally import as_json

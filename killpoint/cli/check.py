@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from ..checking import Question, examine, fitting, is_reference, models, none_fits
 from ..checking.limits import GRACE, Limits, available_megabytes
-from ..properties.patience import Interrupted
+from ..properties._support.interruption import Interrupted
 from ..properties.readers import ReadError, read_history
 from ..properties.verdict import Status, Verdict
 from ..report.verdicts import verdict_lines

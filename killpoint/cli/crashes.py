@@ -26,7 +26,7 @@ from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
-from ..properties.output import write_whole
+from ..properties._support.atomic_write import write_whole
 from ..properties.verdict import Status
 from ..report.crashes import Coverage, coverage_text, crash_table
 from ..report.wording import clean, counted

@@ -16,7 +16,7 @@ from rich.progress import Progress
 from ..explore.drills.drill import Drill, DrillError, chosen, drills_of, staged
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
-from ..properties.output import write_whole
+from ..properties._support.atomic_write import write_whole
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real

@@ -26,7 +26,7 @@ from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED, is_unfinished
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
-from ..properties.patience import watching
+from ..properties._support.interruption import watching
 from ..properties.verdict import Status
 from ..report.summary import summary_table
 from ..report.tally import Tally, as_json

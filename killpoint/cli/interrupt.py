@@ -13,7 +13,7 @@ import threading
 from types import FrameType, TracebackType
 from typing import Self
 
-from ..properties.patience import watching
+from ..properties._support.interruption import watching
 from .arguments import INTERRUPTED
 
 __all__ = ["Interruptible"]

@@ -10,8 +10,8 @@ from pathlib import Path
 from ..explore.catalog import find_scenario
 from ..explore.finding import expected
 from ..explore.generate import check_nemesis, generate
+from ..properties._support.atomic_write import write_whole
 from ..properties.history import Outcome
-from ..properties.output import write_whole
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import SCHEDULE, run_for_real

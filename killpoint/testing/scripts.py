@@ -10,7 +10,7 @@ from pathlib import Path
 
 from ..explore.finding import encode_run
 from ..explore.options import Options
-from ..properties.output import write_whole
+from ..properties._support.atomic_write import write_whole
 from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario

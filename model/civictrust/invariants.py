@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 
 from ...properties.history import Complete, Event, Incident, Invoke, Observe, Outcome, Value
-from ...properties.selectors import excused
+from ...properties.invariants.selectors import excused
 from ...properties.verdict import Evidence, Status, Verdict
 
 __all__ = [

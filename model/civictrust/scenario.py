@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
-from ...properties.common import Converges, NoDuplicates
 from ...properties.history import Operation, Value
-from ...properties.ledger import IssuanceLedger
-from ...properties.linearizability import Linearizable
+from ...properties.invariants.recovery import Durable, Progress, Terminal
+from ...properties.invariants.safety import Converges, NoDuplicates
+from ...properties.linearizability.checker import Linearizable
+from ...properties.models.ledger import IssuanceLedger
 from ...properties.raft import ElectionSafety, LeaderCompleteness, LogMatching, PersistentState, StateMachineSafety
-from ...properties.recovery import Durable, Progress, Terminal
 from ...sim import faults
 from ...sim.fault import Fault
 from ...sim.host import Program

@@ -28,7 +28,7 @@ from math import hypot
 from typing import Any, ClassVar, NamedTuple, cast
 
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
-from ...properties.selectors import Pairing, excused, listed
+from ...properties.invariants.selectors import Pairing, excused, listed
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
 
 __all__ = [

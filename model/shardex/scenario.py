@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING, ClassVar
 import msgspec
 import trio
 
-from ...properties.common import NoDuplicates
 from ...properties.history import Value
-from ...properties.recovery import Progress
+from ...properties.invariants.recovery import Progress
+from ...properties.invariants.safety import NoDuplicates
 from ...properties.verdict import Property
 from ...sim import faults
 from ...sim.host import Host, Program

@@ -24,13 +24,13 @@ from typing import Any, ClassVar, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from ...properties.collecting import Collecting
+from ...properties._support.batch_monitor import Collecting
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
+from ...properties.invariants.selectors import Pairing, excused
 from ...properties.isolation import Isolation
-from ...properties.linearizability import Linearizable
-from ...properties.selectors import Pairing, excused
+from ...properties.linearizability.checker import Linearizable
+from ...properties.models.versioned_register import VersionedRegister
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
-from ...properties.versions import VersionedRegister
 
 __all__ = [
     "DAMAGING",

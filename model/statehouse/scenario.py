@@ -17,7 +17,7 @@ from typing import Any, ClassVar, Self
 import trio
 
 from ...properties.history import Value
-from ...properties.recovery import Durable, Progress
+from ...properties.invariants.recovery import Durable, Progress
 from ...properties.verdict import Property
 from ...sim import faults
 from ...sim.host import Host, Program

@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import NamedTuple
 
-from ..explanation import aligned
-from ..guard import guarded
+from .._support.time_format import spans
 from ..history import Operation, Outcome, Value, render
-from ..independent import Independent
-from ..registers import CasRegister, Register
+from ..linearizability.explanation import aligned
+from ..models.independent import Independent
+from ..models.kv import KeyValue
+from ..models.registers import CasRegister, Register
+from ..models.user_model import guarded
 from ..specification import Specification, SpecificationError, UnknownFunctionError, overridden
-from ..stores import KeyValue
-from ..times import spans
 
 __all__ = ["Access", "Registers", "registers", "told"]
 

@@ -24,8 +24,8 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TypeAlias
 
 from ..history import Operation, Value
+from ..linearizability.transitions import Steps
 from ..specification import Refusal, Specification, State, call_of
-from ..steps import Steps
 
 __all__ = ["Awaiting", "Interleavings", "Required"]
 

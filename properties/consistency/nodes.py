@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from ..history import Operation, Value
 from ..isolation.arbitration import BEGINNING
-from ..isolation.legend import READ
-from ..isolation.lists import Lists, of_others
+from ..isolation.explain_transactions import READ
+from ..isolation.list_append import Lists, of_others
 from ..isolation.transactions import Transactions
 from .accesses import Registers
 

@@ -31,11 +31,11 @@ from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
-from ..collecting import Collecting
-from ..conflict import NEVER, returned
+from .._support.batch_monitor import Collecting
 from ..history import Operation, Value, render
-from ..linearizability import analyse
-from ..registers import Register
+from ..linearizability.checker import analyse
+from ..linearizability.specialized.result import NEVER, returned
+from ..models.registers import Register
 from ..specification import Specification
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import Access, Registers, registers, told

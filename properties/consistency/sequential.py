@@ -27,16 +27,16 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from ..collecting import Collecting
-from ..guard import guarded
+from .._support.batch_monitor import Collecting
+from .._support.interruption import Interrupted, Judgement
 from ..history import Operation
-from ..independent import Independent
-from ..linearizability import analyse, parts_of
-from ..patience import Interrupted, Judgement
-from ..progress import advice_on
-from ..registers import CasRegister, Register
+from ..linearizability.checker import analyse, parts_of
+from ..linearizability.search_progress import advice_on
+from ..models.independent import Independent
+from ..models.kv import KeyValue
+from ..models.registers import CasRegister, Register
+from ..models.user_model import guarded
 from ..specification import Refusal, Specification, SpecificationError, State, call_of
-from ..stores import KeyValue
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import registers, told
 from .interleavings import Awaiting, Interleavings, Required

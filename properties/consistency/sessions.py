@@ -37,17 +37,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from ..collecting import Collecting
+from .._support.batch_monitor import Collecting
 from ..history import Operation, Value
 from ..isolation.anomalies import meaning
 from ..isolation.arbitration import BEGINNING, Arbitration, Edge, Visibility, path
-from ..isolation.circles import explained
-from ..isolation.layers import Layers
-from ..isolation.legend import Places, in_history, legend, shown
-from ..isolation.lists import Lists
-from ..isolation.registers import Registers as Transactional
+from ..isolation.explain_cycle import explained
+from ..isolation.explain_transactions import Places, in_history, legend, shown
+from ..isolation.list_append import Lists
+from ..isolation.rw_register import Registers as Transactional
 from ..isolation.transactions import AmbiguityError, Transactions
-from ..registers import Register
+from ..isolation.version_nodes import Layers
+from ..models.registers import Register
 from ..specification import Specification, SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import Registers, registers, told

@@ -25,14 +25,14 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from ..collecting import Collecting
-from ..conflict import returned
-from ..explanation import explain
-from ..guard import guarded
+from .._support.batch_monitor import Collecting
 from ..history import Operation, Value
-from ..independent import Independent
-from ..linearizability import DEFAULT_BUDGET, Analysis, analyse
-from ..registers import Register
+from ..linearizability.checker import DEFAULT_BUDGET, Analysis, analyse
+from ..linearizability.explanation import explain
+from ..linearizability.specialized.result import returned
+from ..models.independent import Independent
+from ..models.registers import Register
+from ..models.user_model import guarded
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import Access, Registers, registers, told

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from .analysis import WORKLOADS, Analysis, analyse
 from .anomalies import Anomaly, Step, picture
-from .circles import explained
-from .legend import Places, deeds, in_history
+from .explain_cycle import explained
+from .explain_transactions import Places, deeds, in_history
 from .levels import ANOMALIES, LEVELS
 from .property import Isolation
 

@@ -1,9 +1,9 @@
 """Everything that is wrong with a history of transactions, and what that leaves of the levels of isolation.
 
-The steps: read the operations and infer the order of versions (`lists.py`, `registers.py`), which finds what is wrong with single
+The steps: read the operations and infer the order of versions (`list_append.py`, `rw_register.py`), which finds what is wrong with single
 reads; build the graph of dependencies and ask whether it has any cycle (`dependencies.py`), which most histories have not; if it
 has, tell the kinds apart (`cycles.py`) and put each into words.  Where that does not settle the weak levels, decide them (`weak.py`);
-where it leaves consistent view standing, look for cycles among what that forces as well (`forced.py`).  What is left open of
+where it leaves consistent view standing, look for cycles among what that forces as well (`inferred_order.py`).  What is left open of
 serializability and snapshot isolation a search decides (`strong.py`).  Registers whose transactions fit into a serial order that goes with
 real time need none of this (`serial.py`).
 """
@@ -17,20 +17,20 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ..guard import with_outcomes
 from ..history import FAIL, Operation, Value
+from ..models.user_model import with_outcomes
 from ..specification import SpecificationError
 from .anomalies import Anomaly, Why
-from .circles import in_words
 from .cycles import cycles
-from .excerpt import Excerpt
-from .forced import Forced, at_least_single
-from .legend import READ
+from .explain_cycle import in_words
+from .explain_transactions import READ
+from .inferred_order import Forced, at_least_single
 from .levels import implied, ruled_out, strongest
-from .lists import Lists
-from .registers import Registers
+from .list_append import Lists
+from .rw_register import Registers
 from .serial import serial_order
 from .strong import strong_anomalies
+from .subhistory import Excerpt
 from .transactions import AmbiguityError, Transactions
 from .weak import WEAK, Commits, weak_anomaly
 
@@ -80,7 +80,7 @@ def analyse(
     Those of `weak.py` and `strong.py`, and what makes a search for them needless (`serial.py`), are looked for only if `weak`; those of
     `strong.py` as far as the answer for one `level` needs it, or for all.
 
-    `sequential_keys` and `linearizable_keys` are assumptions about each key of `rw-register`; see `registers.py`.
+    `sequential_keys` and `linearizable_keys` are assumptions about each key of `rw-register`; see `rw_register.py`.
 
     Raises:
         SpecificationError: an operation is no transaction of this workload, or there is no such workload.

@@ -82,7 +82,8 @@ class Step(msgspec.Struct, frozen=True):
 class Anomaly(msgspec.Struct, frozen=True):
     """Something that must not happen at some level of isolation.
 
-    `kind` is one of `levels.ANOMALIES`.  `lines` tell it to a person who knows the transactions (see `legend.py`); `operations` are the ids
+    `kind` is one of `levels.ANOMALIES`.  `lines` tell it to a person who knows the transactions (see `explain_transactions.py`);
+    `operations` are the ids
     of those, the decisive one last, and `witnesses` of the others that the lines speak of.  A cycle has its `steps`, in order, the last of
     which leads back to the first.
     """

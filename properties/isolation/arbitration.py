@@ -20,7 +20,7 @@ from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import TypeAlias
 
-from .components import strong_components
+from .scc import strong_components
 
 __all__ = ["BEGINNING", "EFFORT", "Arbitration", "Edge", "Visibility", "path"]
 

@@ -31,9 +31,9 @@ from functools import partial
 from operator import eq
 from typing import NamedTuple, TypeAlias
 
-from .components import strong_components
 from .dependencies import FREE, KIND, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies, Successors
 from .levels import implied
+from .scc import strong_components
 
 __all__ = ["Cycle", "cycles"]
 

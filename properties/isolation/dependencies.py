@@ -24,7 +24,7 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from ..history import Value
-from .components import strong_components
+from .scc import strong_components
 
 __all__ = ["FREE", "KIND", "KINDS", "NEVER", "PROCESS", "REALTIME", "RW", "SHIFT", "WR", "WW", "Dependencies", "Successors"]
 

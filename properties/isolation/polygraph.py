@@ -6,7 +6,8 @@ is needed.  Here they are between events, the beginnings and commits of transact
 - who read the one began before the other was committed, or the other was committed before whoever wrote the one began;
 - one was committed before whoever wrote the other began.
 
-There are too many alternatives to write them all down.  So an order of all events is kept (`sequence.py`), and of each version, the
+There are too many alternatives to write them all down.  So an order of all events is kept (`topological_order.py`), and of each version,
+the
 leftmost first, it is asked whether the next of its key stands where it must not: before a reader, or in the middle of a transaction.
 Then one of the two edges is put down.  If neither can be, as its target already leads to its source, the edges on these ways that
 somebody chose cannot all be right.  That is learnt as solvers do it (Marques-Silva & Sakallah 1996: the first implication point): the
@@ -30,7 +31,7 @@ from collections.abc import Sequence as Row
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from .sequence import Sequence
+from .topological_order import Sequence
 
 __all__ = ["NOBODY", "Polygraph", "Version"]
 

@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from ..collecting import Collecting
+from .._support.batch_monitor import Collecting
 from ..history import Operation, Value
 from ..specification import SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .analysis import WORKLOADS, Analysis, analyse
 from .anomalies import meaning
-from .circles import explained
-from .legend import Places, in_history, named
+from .explain_cycle import explained
+from .explain_transactions import Places, in_history, named
 from .levels import LEVELS, ruled_out, weakest
 
 __all__ = ["Isolation"]
@@ -42,7 +42,7 @@ class Isolation:
     levels see `weak.py`.
 
     `functions` restricts the property to some of the operations; None takes them all, and refuses those that are no transactions.
-    `sequential_keys` and `linearizable_keys` are assumptions about registers (see `registers.py`), which begin as `initial_value`.
+    `sequential_keys` and `linearizable_keys` are assumptions about registers (see `rw_register.py`), which begin as `initial_value`.
 
     The evidence's kind is the gravest anomaly that rules the level out, such as `G-single-realtime`; its lines give the
     transactions, why each must come before the next, and which levels are ruled out and which still stand.  `places` says where the

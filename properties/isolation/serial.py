@@ -32,7 +32,7 @@ from typing import TypeAlias
 
 from ..history import Value
 from .dependencies import NEVER
-from .registers import Registers
+from .rw_register import Registers
 
 __all__ = ["serial_order"]
 

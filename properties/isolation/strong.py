@@ -6,7 +6,7 @@ for an order of beginnings and commits, which `polygraph.py` finds, or shows tha
 
 Levels are asked from the strongest down, since an order that shows one shows all below it, and is found sooner the more is known.  Where
 there is none, a few transactions are told that have none among themselves: those that the proof needs, without each that is not missed.
-What has an order still has one without some of its transactions, so these few refute the whole history (`refutations.py` has the words).
+What has an order still has one without some of its transactions, so these few refute the whole history (`explain_proof.py` has the words).
 
 Of lists only the order of what nobody read is unknown.  Serializability does not need it: a history without cycles of dependencies has
 a serial order.  Snapshots do, since two that wrote the same must not overlap; but only among transactions on cycles, as all others can
@@ -24,10 +24,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from .anomalies import Anomaly
+from .commit_order import Promise, Schedule
+from .explain_proof import refutation
 from .levels import ruled_out
-from .refutations import refutation
-from .schedules import Promise, Schedule
-from .sights import Sights
+from .visibility import Sights
 from .weak import Commits
 
 __all__ = ["strong_anomalies"]

@@ -17,7 +17,7 @@ from ..history import FAIL, OK, HistoryError, Operation, Value, render
 from ..specification import SpecificationError, UnknownFunctionError
 from .anomalies import Anomaly, Findings, Why
 from .dependencies import NEVER, Dependencies
-from .legend import READ, shown
+from .explain_transactions import READ, shown
 
 __all__ = ["AmbiguityError", "Transactions", "Unread"]
 

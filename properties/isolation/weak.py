@@ -36,11 +36,11 @@ from itertools import chain, pairwise
 from ..history import Value
 from .anomalies import Anomaly, Step, Why
 from .arbitration import BEGINNING, Arbitration, Edge, Visibility, path
-from .circles import in_time, reasons
 from .dependencies import KIND, PROCESS, SHIFT, WR, WW
-from .layers import Layers
-from .legend import shown
+from .explain_cycle import in_time, reasons
+from .explain_transactions import shown
 from .transactions import Transactions
+from .version_nodes import Layers
 
 __all__ = ["WEAK", "Commits", "weak_anomaly"]
 

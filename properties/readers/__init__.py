@@ -10,7 +10,7 @@ from __future__ import annotations
 from .errors import ReadError
 from .files import line_of, read_history
 from .jsonl import decode_history, encode_history, write_history
-from .lines import lines_of
+from .line_index import lines_of
 from .streams import Told
 
 __all__ = ["ReadError", "Told", "decode_history", "encode_history", "line_of", "lines_of", "read_history", "write_history"]

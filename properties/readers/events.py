@@ -14,10 +14,10 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from ..history import Value
-from .elements import value_of
-from .fields import ASKING, Strangers, simple
+from .field_names import ASKING, Strangers, simple
+from .field_roles import PARTS, SWAPS, Clock, Layout, argument_in, layout_of
+from .json_stream import value_of
 from .records import DETAIL, OWN, TRANSACTION, Recording
-from .roles import PARTS, SWAPS, Clock, Layout, argument_in, layout_of
 
 __all__ = ["USUAL", "Events", "is_usual"]
 

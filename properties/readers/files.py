@@ -8,17 +8,17 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import BinaryIO
 
-from ..garbage import uncollected
+from .._support.gc_control import uncollected
 from ..history import History
-from .clocks import OrderError
+from .csv_records import find_header, read_table
 from .errors import ReadError
 from .jepsen import VECTOR, read_edn
+from .jepsen_log import is_log, read_log
+from .json_records import JSON_BEGINS, read_json
 from .jsonl import decode_history, lacks_header, looks_like_ours
-from .logs import is_log, read_log
-from .maps import JSON_BEGINS, read_json
 from .records import NO_OPERATION
 from .streams import Told, open_stream, unpacked
-from .tables import find_header, read_table
+from .timestamps import OrderError
 
 __all__ = ["decode", "line_of", "read_history"]
 

@@ -17,13 +17,13 @@ from typing import BinaryIO
 
 from ..history import History, Value, render
 from .edn import EdnReader, Form
+from .edn_fast import Shapes
 from .errors import ReadError
 from .events import Events
-from .fields import LOOKED_AT, Bystanders, refuse_other_keys, refuse_other_names
+from .field_names import LOOKED_AT, Bystanders, refuse_other_keys, refuse_other_names
+from .field_roles import no_time
 from .records import ARGUMENT, DETAIL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, Recording
-from .roles import no_time
 from .rows import NO_ROWS, Rows
-from .shapes import Shapes
 from .values import error_told
 
 __all__ = ["VECTOR", "read_edn", "take"]

@@ -22,10 +22,10 @@ from typing import BinaryIO, Literal
 
 import msgspec
 
+from .._support.atomic_write import write_whole
 from ..history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Outcome, Rules, Value, render
-from ..output import write_whole
+from .columns import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
 from .errors import ReadError
-from .recorded import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
 
 __all__ = ["decode_history", "encode_history", "looks_like_ours", "plain", "write_history"]
 

@@ -29,13 +29,13 @@ from typing import cast
 import msgspec
 
 from ..history import History, Incident, Value, render
-from .clocks import FIRST_YEAR, close_intervals, compare_with_order, unit_of
-from .completions import begin_early
+from .columns import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
 from .errors import ReadError, a, word
-from .late import fill_in, is_missing
-from .nameless import OWNED, Nameless
-from .recorded import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
+from .repair_arguments import fill_in, is_missing
+from .repair_invocations import begin_early
+from .repair_processes import OWNED, Nameless
 from .rows import MISSING, Rows
+from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, unit_of
 from .values import KEYED, argument_of, result_of, tells_more
 
 __all__ = [

@@ -15,7 +15,7 @@ from typing import cast
 import msgspec
 
 from ..history import Value
-from .recorded import OTHER
+from .columns import OTHER
 
 __all__ = ["MISSING", "NO_ROWS", "PlainValue", "Rows", "names", "numbers", "values"]
 

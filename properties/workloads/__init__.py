@@ -7,20 +7,20 @@ whose verdicts these follow, but for operations with unknown outcomes, which are
 from __future__ import annotations
 
 from .bank import Bank
-from .bounds import CounterBounds
+from .causal_reverse import CausalReverse
 from .compose import Compose, composed
-from .forks import LongFork
-from .ids import UniqueIds
-from .inserts import SequentialInserts
+from .counter_bounds import CounterBounds
+from .counter_final import CounterFinal
 from .kafka import KafkaLog
 from .keys import ByKey
 from .leases import Lease
+from .long_fork import LongFork
 from .monotonic import Monotonic
-from .order import CausalReverse
 from .queues import TotalQueue
+from .sequential import SequentialInserts
 from .sets import SetFinal, SetFull
 from .stats import Stats, UnhandledErrors
-from .sums import CounterFinal
+from .unique_ids import UniqueIds
 from .workload import Workload
 
 __all__ = [

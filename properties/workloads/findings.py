@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from ..explanation import aligned
+from .._support.time_format import moments, spans, timed
 from ..history import INFO, Operation
-from ..times import moments, spans, timed
+from ..linearizability.explanation import aligned
 from ..verdict import Evidence, Status, Verdict
 
 __all__ = ["Findings", "began", "counted", "ended", "listed"]

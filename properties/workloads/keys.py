@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from ..collecting import Collecting
+from .._support.batch_monitor import Collecting
 from ..consistency import SessionGuarantee
 from ..history import Operation, Value, render
-from ..independent import operations_by_key
 from ..isolation import Isolation
-from ..orders import Part
+from ..linearizability.linearizations import Part
+from ..models.independent import operations_by_key
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .findings import counted
 from .workload import Workload

@@ -29,11 +29,11 @@ from itertools import islice
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
-from ..collecting import Collecting
-from ..garbage import uncollected
+from .._support.batch_monitor import Collecting
+from .._support.gc_control import uncollected
+from .._support.time_format import moment
 from ..history import OK, Operation, Value, clients_of, render
 from ..specification import SpecificationError
-from ..times import moment
 from ..verdict import Monitor, Verdict
 from .findings import Findings, counted, ended
 from .shapes import malformed, mapping

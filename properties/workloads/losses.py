@@ -12,8 +12,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 
-from ..conflict import NEVER
 from ..history import Operation, Value, render
+from ..linearizability.specialized.result import NEVER
 from .findings import Findings, began, counted, ended
 
 __all__ = ["Loss", "first_without", "note_lost"]

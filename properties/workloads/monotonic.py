@@ -18,8 +18,8 @@ from itertools import islice, pairwise, repeat
 from operator import lt
 from typing import ClassVar, NamedTuple
 
-from ..conflict import NEVER
 from ..history import FAIL, Operation, Value, render
+from ..linearizability.specialized.result import NEVER
 from ..verdict import Verdict
 from .findings import Findings, counted, ended
 from .losses import note_lost

@@ -26,8 +26,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar, NamedTuple
 
-from ..conflict import NEVER
 from ..history import FAIL, Operation, Value, render
+from ..linearizability.specialized.result import NEVER
 from ..verdict import Verdict
 from .findings import Findings, counted, ended
 from .losses import Loss, first_without, note_lost

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import ClassVar
 
-from ..collecting import Collecting
-from ..garbage import uncollected
-from ..guard import with_outcomes
+from .._support.batch_monitor import Collecting
+from .._support.gc_control import uncollected
 from ..history import FAIL, OK, Operation
+from ..models.user_model import with_outcomes
 from ..specification import SpecificationError
 from ..verdict import Monitor, Status, Verdict
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from .._support.atomic_write import write_whole
 from ..history import History, HistoryError
-from ..output import write_whole
 from ..readers.jsonl import encode_history
 from ..refusals import doubt_about, with_refusals
 from .export import Export, ExportError

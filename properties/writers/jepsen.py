@@ -24,8 +24,8 @@ import msgspec
 from ..history import Complete, History, HistoryError, Incident, Invoke, Outcome, Value, render, same
 from ..readers.edn import BYTES
 from ..readers.jsonl import plain
-from ..readers.late import is_missing
 from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT
+from ..readers.repair_arguments import is_missing
 from ..readers.values import argument_of, result_of
 from .export import Export, ExportError, number_processes, renumbered, unseen
 

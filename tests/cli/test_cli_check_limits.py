@@ -17,7 +17,7 @@ from cli_runs import Killpoint
 from killpoint.checking import check
 from killpoint.checking.limits import Limits, available_megabytes, resident_megabytes
 from killpoint.properties import Status
-from killpoint.properties.patience import Interrupted
+from killpoint.properties._support.interruption import Interrupted
 
 HISTORY = """\
 {:process 0, :type :invoke, :f :write, :value 1}

@@ -26,8 +26,8 @@ from killpoint.properties import (
     Status,
     Verdict,
 )
+from killpoint.properties._support.interruption import watching
 from killpoint.properties.consistency import SequentiallyConsistent
-from killpoint.properties.patience import watching
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
 

@@ -80,7 +80,11 @@ def ours(target: str) -> bool:
 FACE = {path.stem for path in (ROOT / "killpoint").iterdir() if not path.is_symlink()} - {"__pycache__", "__init__"}
 
 
-COMPILED = ("properties/compiled.py", "properties/kernel.py", "properties/monitors/sweeps.py")
+COMPILED = (
+    "properties/linearizability/compiled/loader.py",
+    "properties/linearizability/compiled/search.py",
+    "properties/linearizability/compiled/sweeps.py",
+)
 """Modules that need the extra `fast`, and are loaded only where it is installed."""
 
 
@@ -94,10 +98,10 @@ def test_properties_import_nothing_of_ours_and_little_else() -> None:
 
 def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     # The one checker that the world itself brings: an unexpected crash is a failing verdict in every scenario.
-    vocabulary = {"properties.history", "properties.verdict", "properties.output", "properties.patience"}
+    vocabulary = {"properties.history", "properties.verdict", "properties._support.atomic_write", "properties._support.interruption"}
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
-            crash = name == "sim/session.py" and target == "properties.common"
+            crash = name == "sim/session.py" and target == "properties.invariants.safety"
             assert target in vocabulary or crash, f"{name} imports {target}"
 
 
@@ -141,7 +145,7 @@ def test_the_search_knows_no_system() -> None:
 
 def test_real_processes_are_the_simulators_sibling() -> None:
     # A process finds its scenario as every process of ours does; crashes of programs are judged as in the simulator.
-    shared = {"explore.catalog", "explore.determinism.confirm", "properties.common", "properties.history", "properties.verdict"}
+    shared = {"explore.catalog", "explore.determinism.confirm", "properties.invariants.safety", "properties.history", "properties.verdict"}
     for name, target in arrows("real"):
         if ours(target) and not is_in(target, "real", "sim"):
             assert target in shared, f"{name} imports {target}"
@@ -250,7 +254,7 @@ ALLOWED = {
         "time",
     ): "a judgement that takes a minute is left undecided, and says that this depends on the machine",
     ("explore/campaign/executors.py", "threading"): "looks after processes, each of which has its own simulations",
-    ("properties/readers/roles.py", "datetime"): "reads the times that a file has",
+    ("properties/readers/field_roles.py", "datetime"): "reads the times that a file has",
     ("explore/finding.py", "time"): "how long shrinking took is told to people and is part of no result",
     ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
     ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",

@@ -9,9 +9,9 @@ from effort import effort
 from histories import operation
 
 from killpoint.properties import Linearizable, Operation, Outcome, SpecificationError, Status, UnorderedQueue, Value
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict
 
 HISTORIES = effort(1_500, 20_000)
 

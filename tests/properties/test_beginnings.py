@@ -12,9 +12,9 @@ from unambiguous import KINDS
 from killpoint.checking.earliest import at_first
 from killpoint.checking.limits import Limits
 from killpoint.properties import Linearizable, Status
-from killpoint.properties.beginnings import first_wrong, until
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.monitors import conflict
+from killpoint.properties.linearizability.first_invalid_prefix import first_wrong, until
+from killpoint.properties.linearizability.specialized import conflict
 
 HISTORIES = effort(400, 10_000)
 """How many of each kind."""

@@ -14,25 +14,16 @@ from histories import brute_force, operation, random_history
 from test_search_against_oracle import SPECIFICATIONS, cas_answer, cas_call, wrong_once
 from unambiguous import KINDS, history_of
 
-from killpoint.properties import (
-    CasRegister,
-    Counter,
-    FencedMutex,
-    MultiRegister,
-    Mutex,
-    Register,
-    Specification,
-    Status,
-    linearizability,
-    monitors,
-)
-from killpoint.properties import compiled as compiling
-from killpoint.properties import search as searching
-from killpoint.properties.explanation import explain
-from killpoint.properties.furthest import furthest
+from killpoint.properties import CasRegister, Counter, FencedMutex, MultiRegister, Mutex, Register, Specification, Status
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.linearizability import Linearizable, analyse
-from killpoint.properties.search import Memory, Search
+from killpoint.properties.linearizability import checker as linearizability
+from killpoint.properties.linearizability import search as searching
+from killpoint.properties.linearizability import specialized as monitors
+from killpoint.properties.linearizability.checker import Linearizable, analyse
+from killpoint.properties.linearizability.compiled import loader as compiling
+from killpoint.properties.linearizability.explanation import explain
+from killpoint.properties.linearizability.longest_prefix import furthest
+from killpoint.properties.linearizability.search import Memory, Search
 
 pytest.importorskip("numba", reason="the extra `fast` is not installed")
 

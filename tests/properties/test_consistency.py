@@ -22,8 +22,8 @@ from killpoint.properties.consistency import (
     SessionGuarantee,
 )
 from killpoint.properties.history import Complete, History, Invoke
-from killpoint.properties.independent import Independent
-from killpoint.properties.registers import CasRegister
+from killpoint.properties.models.independent import Independent
+from killpoint.properties.models.registers import CasRegister
 from killpoint.properties.specification import Call, Refusal, Specification, State
 from killpoint.properties.verdict import Property, Verdict
 

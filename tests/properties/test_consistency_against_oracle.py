@@ -22,7 +22,7 @@ from killpoint.properties.consistency import (
     SessionGuarantee,
 )
 from killpoint.properties.consistency.interleavings import Interleavings
-from killpoint.properties.independent import Independent
+from killpoint.properties.models.independent import Independent
 from killpoint.properties.verdict import Verdict
 
 HISTORIES = effort(6_000, 80_000)

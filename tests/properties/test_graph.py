@@ -23,7 +23,7 @@ from killpoint.properties.graph import (
     register_cycles,
 )
 from killpoint.properties.history import Value
-from killpoint.properties.linearizability import analyse
+from killpoint.properties.linearizability.checker import analyse
 
 
 def edges(graph: HistoryGraph, kind: str) -> set[tuple[int, int]]:

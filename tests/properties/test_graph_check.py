@@ -32,7 +32,7 @@ from killpoint.properties import (
 from killpoint.properties.graph import history_graph
 from killpoint.properties.graph_check import GraphCheck, check_on_graph
 from killpoint.properties.graph_cycles import Counterexample, NotCoveredError
-from killpoint.properties.independent import Independent
+from killpoint.properties.models.independent import Independent
 
 
 def random_operations(source: random.Random, specification: Specification, *, unique: bool) -> list[Operation]:

@@ -23,8 +23,8 @@ from killpoint.properties import (
     Status,
     Value,
 )
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.patience import Interrupted
+from killpoint.properties._support.interruption import Interrupted
+from killpoint.properties.linearizability.checker import analyse
 from killpoint.properties.specification import Impossible, State
 
 HISTORY = [operation(7, "write", 1, None, (3, 8), process="c1"), operation(8, "read", None, 1, (5, 6), process="c2")]

@@ -9,9 +9,9 @@ from histories import operation, random_history
 
 from killpoint.checking import check
 from killpoint.properties import CasRegister, Linearizable, Operation, Register, SpecificationError, Status
-from killpoint.properties.independent import Independent
-from killpoint.properties.independent import keyed as is_keyed
-from killpoint.properties.linearizability import analyse
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.models.independent import Independent
+from killpoint.properties.models.independent import keyed as is_keyed
 from killpoint.properties.readers import ReadError
 
 

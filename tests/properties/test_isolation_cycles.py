@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import networkx as nx
 import pytest
 
-from killpoint.properties.isolation.components import strong_components
 from killpoint.properties.isolation.cycles import cycles
 from killpoint.properties.isolation.dependencies import FREE, KIND, NEVER, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies
 from killpoint.properties.isolation.levels import implied
+from killpoint.properties.isolation.scc import strong_components
 
 Edge = tuple[int, int, int]
 

@@ -12,7 +12,7 @@ from killpoint.properties import Isolation
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import LEVELS, Step, analyse, explained
 from killpoint.properties.isolation.anomalies import meaning
-from killpoint.properties.isolation.legend import deeds, shown
+from killpoint.properties.isolation.explain_transactions import deeds, shown
 from killpoint.properties.isolation.levels import ANOMALIES
 from killpoint.properties.verdict import Status
 

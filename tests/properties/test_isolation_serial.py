@@ -11,7 +11,7 @@ from isolation_oracle import DATABASES, Rules, random_history, serializable, tra
 
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import Isolation, analyse
-from killpoint.properties.isolation.registers import Registers
+from killpoint.properties.isolation.rw_register import Registers
 from killpoint.properties.isolation.serial import serial_order
 from killpoint.properties.verdict import Status
 

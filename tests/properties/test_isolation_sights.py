@@ -12,7 +12,8 @@ from isolation_oracle import DATABASES, random_history, random_lists, random_rea
 from sights_oracle import LEVELS, holds
 
 from killpoint.properties.history import Operation
-from killpoint.properties.isolation import Isolation, analyse, sights
+from killpoint.properties.isolation import Isolation, analyse
+from killpoint.properties.isolation import visibility as sights
 from killpoint.properties.verdict import Status
 
 HISTORIES = effort(1_500, 40_000)

@@ -9,8 +9,9 @@ from isolation_oracle import LEVELS, random_reads, transaction
 from sights_oracle import holds
 
 from killpoint.properties.history import Operation
-from killpoint.properties.isolation import Isolation, analyse, schedules
-from killpoint.properties.isolation.registers import Registers
+from killpoint.properties.isolation import Isolation, analyse
+from killpoint.properties.isolation import commit_order as schedules
+from killpoint.properties.isolation.rw_register import Registers
 from killpoint.properties.isolation.strong import SERIAL, SIGHTS, SNAPSHOTS, strong_anomalies
 from killpoint.properties.isolation.weak import Commits
 from killpoint.properties.verdict import Status

@@ -15,9 +15,9 @@ from weak_oracle import LEVELS, holds, scrambled
 
 from killpoint.properties.history import Operation
 from killpoint.properties.isolation import Isolation, analyse
-from killpoint.properties.isolation.excerpt import Excerpt
 from killpoint.properties.isolation.levels import ruled_out
-from killpoint.properties.isolation.lists import Lists
+from killpoint.properties.isolation.list_append import Lists
+from killpoint.properties.isolation.subhistory import Excerpt
 from killpoint.properties.isolation.weak import Commits, weak_anomaly
 from killpoint.properties.verdict import Status
 

@@ -28,8 +28,8 @@ from killpoint.properties import (
     Verdict,
     verdict_of,
 )
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
 from killpoint.properties.specification import Refusal, State
 
 

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from unambiguous import KINDS, Kind, history_of, permutable
 
 from killpoint.properties import Operation, Status
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict, method
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict, method
 from killpoint.properties.specification import Refusal, State, call_of
 
 HISTORIES = effort(10_000, 100_000)

@@ -22,9 +22,9 @@ from killpoint.properties import (
     Stack,
     Status,
 )
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict
 
 MANY = 400
 LATE = 10 * MANY

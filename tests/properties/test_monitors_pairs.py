@@ -11,11 +11,11 @@ from histories import operation, random_history
 from rows import Row, put, rows, take
 
 from killpoint.properties import FifoQueue, Linearizable, PriorityQueue, Stack, Status, UnorderedQueue
-from killpoint.properties.constructions import explains
-from killpoint.properties.containers import Container
 from killpoint.properties.history import Operation, Outcome, Value
-from killpoint.properties.monitors.pairs import Pairs, conflict
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.direct_orders import explains
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized.queue_matching import Pairs, conflict
+from killpoint.properties.models.queues import Container
 
 HISTORIES = effort(1_500, 20_000)
 

@@ -17,9 +17,9 @@ from killpoint.properties import (
     Status,
     UnorderedQueue,
 )
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict, method
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict, method
 
 PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "queue: out of nothing": (FifoQueue(), [put(1, 0, 1), take(2, 2, 3)], "nobody put 2 in"),

@@ -23,12 +23,12 @@ from killpoint.properties import (
     Stack,
     Status,
     Value,
-    monitors,
 )
-from killpoint.properties.independent import Independent
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict, method
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability import specialized as monitors
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict, method
+from killpoint.properties.models.independent import Independent
 from killpoint.properties.specification import Call, Refusal, State
 
 

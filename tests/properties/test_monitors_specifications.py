@@ -30,11 +30,11 @@ from killpoint.properties import (
     Value,
     VersionedRegister,
 )
-from killpoint.properties.containers import Container
-from killpoint.properties.linearizability import Linearizable, analyse
-from killpoint.properties.locks import owned_by_process
-from killpoint.properties.monitors import method
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import Linearizable, analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import method
+from killpoint.properties.models.locks import owned_by_process
+from killpoint.properties.models.queues import Container
 from killpoint.properties.specification import Refusal, State
 
 HISTORIES = effort(450, 10_000)

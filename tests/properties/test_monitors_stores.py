@@ -6,10 +6,10 @@ import pytest
 from histories import operation
 
 from killpoint.properties import KeyValue, Linearizable, Operation, SpecificationError, Status, Value
-from killpoint.properties.conflict import NONE
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.specialized import conflict
+from killpoint.properties.linearizability.specialized.result import NONE
 
 Line = tuple[str, Value, Value] | tuple[str, Value, Value, tuple[int, int | None]]
 

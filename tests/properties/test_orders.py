@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 from unambiguous import KINDS, Kind, history_of, permutable
 
 from killpoint.properties import CasRegister, FifoQueue, KeyValue, Operation, Outcome, Register, Stack, Status
-from killpoint.properties.constructions import constructed, explains
-from killpoint.properties.independent import Independent
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.orders import Order, Part, orders_of
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.direct_orders import constructed, explains
+from killpoint.properties.linearizability.linearizations import Order, Part, orders_of
+from killpoint.properties.models.independent import Independent
 from killpoint.properties.specification import Refusal, Specification, State, call_of
 
 HISTORIES = effort(2_000, 40_000)

@@ -7,8 +7,8 @@ import pytest
 from histories import Answer, brute_force, operation, random_history
 
 from killpoint.properties import Call, KeyValue, Operation, Outcome, SpecificationError, Value
-from killpoint.properties.prefixes import Prefixes
-from killpoint.properties.search import Search
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.string_states import Prefixes
 from killpoint.properties.specification import Refusal
 
 

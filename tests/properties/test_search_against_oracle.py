@@ -9,11 +9,11 @@ from histories import FAILED, Answer, Invent, brute_force, operation, random_his
 
 from killpoint.properties import CasRegister, IssuanceLedger, KeyValue, MultiRegister, Mutex, Register, Specification, Status
 from killpoint.properties.history import Operation, Outcome, Value
-from killpoint.properties.linearizability import analyse
-from killpoint.properties.monitors import conflict
-from killpoint.properties.search import Memory, Search
+from killpoint.properties.linearizability.checker import analyse
+from killpoint.properties.linearizability.search import Memory, Search
+from killpoint.properties.linearizability.specialized import conflict
+from killpoint.properties.linearizability.specialized.register import conflict as zones_conflict
 from killpoint.properties.specification import Refusal, State, call_of
-from killpoint.properties.zones import conflict as zones_conflict
 
 HISTORIES = effort(1_500, 20_000)
 """How many of each kind."""

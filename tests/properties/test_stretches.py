@@ -8,11 +8,12 @@ from effort import effort
 from histories import brute_force, operation, random_history
 from test_search_against_oracle import SPECIFICATIONS, wrong_once
 
-from killpoint.properties import CasRegister, Counter, Register, Specification, Status, stretches
+from killpoint.properties import CasRegister, Counter, Register, Specification, Status
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.linearizability import FIRST_LOOK, analyse
-from killpoint.properties.search import Search
-from killpoint.properties.stretches import Stretches
+from killpoint.properties.linearizability import segments as stretches
+from killpoint.properties.linearizability.checker import FIRST_LOOK, analyse
+from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.segments import Stretches
 
 HISTORIES = effort(3_000, 30_000)
 

@@ -1,7 +1,7 @@
 """Times look the same wherever people are told them, and are left out where there are none."""
 
+from killpoint.properties._support.time_format import moment, moments, spans, tells
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.times import moment, moments, spans, tells
 
 
 def called(invoked: int, completed: int | None, unit: float) -> Operation:

@@ -9,9 +9,10 @@ from histories import brute_force, operation, random_history
 from test_search_against_oracle import SPECIFICATIONS, wrong_once
 from unambiguous import KINDS, history_of
 
-from killpoint.properties import CasRegister, Linearizable, Register, Specification, SpecificationError, Status, verdict_of, witness
+from killpoint.properties import CasRegister, Linearizable, Register, Specification, SpecificationError, Status, verdict_of
 from killpoint.properties.history import Complete, Event, Invoke, Operation, Outcome
-from killpoint.properties.linearizability import analyse
+from killpoint.properties.linearizability import online as witness
+from killpoint.properties.linearizability.checker import analyse
 
 HISTORIES = effort(600, 10_000)
 """How many histories of each specification."""
@@ -107,7 +108,7 @@ def test_a_long_run_is_followed_with_few_searches(monkeypatch: pytest.MonkeyPatc
 
 def test_what_nobody_can_follow_cheaply_is_looked_at_now_and_then_instead(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without steps to spend a witness is lost at the first search, and the verdict is the same in the end."""
-    monkeypatch.setattr("killpoint.properties.linearizability.LONGEST", 0)
+    monkeypatch.setattr("killpoint.properties.linearizability.checker.LONGEST", 0)
     source = random.Random(11)
     specification, invent, answer, _size = SPECIFICATIONS["cas"]
     told = {Status.VALID: 0, Status.INVALID: 0}

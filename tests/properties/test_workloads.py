@@ -22,7 +22,7 @@ from killpoint.properties import (
     UniqueIds,
     Value,
 )
-from killpoint.properties.sets import GrowSet
+from killpoint.properties.models.sets import GrowSet
 from killpoint.properties.workloads import Workload
 
 EVERYTHING = [TotalQueue(), SetFinal(), SetFull(), UniqueIds(), CounterBounds(), Bank(), LongFork(), Monotonic(), CausalReverse()]

@@ -9,7 +9,7 @@ from typing import Any
 from histories import brute_force, operation
 
 from killpoint.properties import Operation, Outcome, Status, Value
-from killpoint.properties.sets import GrowSet
+from killpoint.properties.models.sets import GrowSet
 
 FOREVER = 1 << 40
 Operations = Sequence[Operation]

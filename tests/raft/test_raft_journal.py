@@ -7,9 +7,9 @@ from effort import effort
 from killpoint.explore.generate import generate
 from killpoint.model.raft import Config, LeadershipLostError, MembershipError, NotLeaderError, RaftNode, RaftStorage, Request, SessionTable
 from killpoint.model.raft.storage import decode_value, encode_value
-from killpoint.properties.common import NoDuplicates
+from killpoint.properties.invariants.recovery import Durable
+from killpoint.properties.invariants.safety import NoDuplicates
 from killpoint.properties.raft import ElectionSafety, LeaderCompleteness, LogMatching, StateMachineSafety
-from killpoint.properties.recovery import Durable
 from killpoint.sim import faults
 from killpoint.sim.scenario import Scenario, operation, unique
 from killpoint.sim.session import run

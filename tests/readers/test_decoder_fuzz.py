@@ -21,8 +21,8 @@ from killpoint.properties import History, Linearizable, SpecificationError
 from killpoint.properties.readers import ReadError, decode_history, encode_history
 from killpoint.properties.readers.files import decode
 from killpoint.properties.readers.jepsen import read_edn
-from killpoint.properties.readers.logs import read_log
-from killpoint.properties.readers.maps import read_json
+from killpoint.properties.readers.jepsen_log import read_log
+from killpoint.properties.readers.json_records import read_json
 from killpoint.properties.writers import export
 
 CASES = effort(10_000, 100_000)

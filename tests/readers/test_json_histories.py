@@ -8,7 +8,8 @@ import pytest
 from test_recorded_histories import EDN
 
 from killpoint.properties import History, Outcome
-from killpoint.properties.readers import ReadError, maps
+from killpoint.properties.readers import ReadError
+from killpoint.properties.readers import json_records as maps
 from killpoint.properties.readers.files import decode
 from killpoint.properties.readers.rows import NO_ROWS
 

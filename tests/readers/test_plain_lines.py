@@ -13,8 +13,8 @@ from effort import effort
 from killpoint.properties import History
 from killpoint.properties.readers import ReadError, jepsen
 from killpoint.properties.readers.edn import EdnReader, as_value
+from killpoint.properties.readers.edn_fast import MOST_SHAPES, UNKNOWN, Shapes, plain_value
 from killpoint.properties.readers.files import decode
-from killpoint.properties.readers.shapes import MOST_SHAPES, UNKNOWN, Shapes, plain_value
 
 LINES = effort(10_000, 100_000)
 ATOMS = ["nil", "true", "false", "0", "7", "-3", "12345678901234567890123", "1.5", "1/2", "2.50M", "3N"]

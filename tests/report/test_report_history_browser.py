@@ -11,7 +11,7 @@ from history_pages import STALE, Row, history_of, long_register, page_of
 from test_report_history import PAGE, skew_page
 
 from killpoint.properties import KeyValue, Linearizable, Register, Status
-from killpoint.properties.orders import orders_of
+from killpoint.properties.linearizability.linearizations import orders_of
 from killpoint.report import history as page_module
 
 

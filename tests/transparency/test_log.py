@@ -25,7 +25,7 @@ from killpoint.model.transparency.invariants import AppendOnly, OneLeafPerDigest
 from killpoint.model.transparency.state import checkpoint_record, leaves_record
 from killpoint.model.wal import WalCorruptionError, WalFile
 from killpoint.properties.history import Value
-from killpoint.properties.recovery import Durable, Progress, Terminal
+from killpoint.properties.invariants.recovery import Durable, Progress, Terminal
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import DiskFull, Kill, PowerLoss
 from killpoint.sim.host import Host, Program

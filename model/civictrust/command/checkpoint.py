@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Iterator
 
-from ....properties.output import write_whole
+from ....properties._support.atomic_write import write_whole
 from ....real.service.clock import now
 from ...raft import Snapshot
 from ..checkpoint import Checkpoint, checkpoint_parts

@@ -22,7 +22,7 @@ from typing import TypeVar
 
 import msgspec
 
-from ....properties.output import write_whole
+from ....properties._support.atomic_write import write_whole
 from ....real.service.protocol import Address
 from .errors import BadInputError
 

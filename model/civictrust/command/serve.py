@@ -10,7 +10,7 @@ from pathlib import Path
 
 import trio
 
-from ....properties.output import write_whole
+from ....properties._support.atomic_write import write_whole
 from ....real.service import background
 from ....real.service.client import Connection, NoAnswerError, UnreachableError
 from ....real.service.disk import ServiceDisk

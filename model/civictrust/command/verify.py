@@ -9,7 +9,7 @@ from __future__ import annotations
 from argparse import Namespace
 from pathlib import Path
 
-from ....properties.output import write_whole
+from ....properties._support.atomic_write import write_whole
 from ..document import DocumentVerdict
 from ..verification import MAX_BUNDLE, Trust, verify_bundle, verify_bundles
 from .arguments import BAD_INPUT, FAILED, GOOD

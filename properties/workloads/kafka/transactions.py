@@ -29,10 +29,10 @@ from operator import attrgetter
 
 from ...history import FAIL, Operation, Value
 from ...isolation.anomalies import Why
-from ...isolation.circles import in_words, summary
 from ...isolation.cycles import cycles
 from ...isolation.dependencies import NEVER, WR, WW, Dependencies
-from ...isolation.legend import in_history, introduced, named, shown
+from ...isolation.explain_cycle import in_words, summary
+from ...isolation.explain_transactions import in_history, introduced, named, shown
 from ..findings import Findings
 from .logs import Logs
 from .messages import Polled, Sending

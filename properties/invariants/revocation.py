@@ -1,0 +1,120 @@
+"""Check that a revoked key is useless: nothing signed with it after the revocation is accepted."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ..history import Event, HistoryError, Incident, Observe, Value, render
+from ..verdict import Evidence, Monitor, Status, Verdict
+
+__all__ = ["RevocationEnforced"]
+
+
+@dataclass(frozen=True)
+class RevocationEnforced:
+    """No host accepts a token that was signed after its key was revoked.
+
+    Hosts report what they do with `host.observe`.  A token is any hashable value that identifies the signed item.
+
+    - `signed=(key, token)`: by every signer, including the thief.
+    - `revoked=key`: once the system promises that the key is no longer accepted.
+    - `accepted=(key, token)` or `rejected=(key, token)`: by the host that verifies.
+
+    The order of these events decides, so a thief gains nothing by backdating a token.  The verdict is `unknown` if a key was stolen but the
+    run did not test its revocation, or if a token of a revoked key was accepted and no host reported signing it.
+
+    The evidence has the kind `accepted-after-revocation`.  Cost: constant per event.
+
+    Attributes:
+        signed: The name of that observation, if the hosts use another one.  The other attributes work the same way.
+    """
+
+    signed: str = "signed"
+    revoked: str = "revoked"
+    accepted: str = "accepted"
+    rejected: str = "rejected"
+
+    @property
+    def name(self) -> str:
+        """`RevocationEnforced`."""
+        return "RevocationEnforced"
+
+    def start(self) -> Monitor:
+        """Return a monitor for one run."""
+        return _RevocationMonitor(self)
+
+
+class _RevocationMonitor:
+    kinds = (Incident, Observe)
+
+    def __init__(self, prop: RevocationEnforced) -> None:
+        self._property = prop
+        self._signed: dict[tuple[Value, Value], Observe] = {}
+        self._revoked: dict[Value, Observe] = {}
+        self._stolen: dict[Value, None] = {}
+        self._tested: set[Value] = set()
+        self._unsigned: tuple[Value, Value] | None = None
+
+    def feed(self, event: Event) -> Verdict | None:
+        if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "compromise-key":
+            self._stolen[event.detail["target"]] = None
+        if not isinstance(event, Observe):
+            return None
+        prop = self._property
+        if prop.revoked in event.values:
+            self._revoked.setdefault(event.values[prop.revoked], event)
+        if (item := _item(event, prop.signed)) is not None:
+            self._signed.setdefault(item, event)
+        if (item := _item(event, prop.rejected)) is not None and self._signed_too_late(item):
+            self._tested.add(item[0])
+        if (item := _item(event, prop.accepted)) is not None:
+            if self._signed_too_late(item):
+                return self._violation(item, event)
+            if item[0] in self._revoked and item not in self._signed:
+                self._unsigned = self._unsigned or item
+        return None
+
+    def _signed_too_late(self, item: tuple[Value, Value]) -> bool:
+        return item[0] in self._revoked and item in self._signed and self._signed[item].index > self._revoked[item[0]].index
+
+    def _violation(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:
+        key, token = map(render, item)
+        steps = (
+            (self._revoked[item[0]], f"revokes the key {key}"),
+            (self._signed[item], f"signs {token} with it"),
+            (accepted, f"accepts {token}"),
+        )
+        lines = tuple(f"{event.time:.3f} s  {event.host} {what}" for event, what in steps)
+        evidence = Evidence("accepted-after-revocation", lines, events=tuple(event.index for event, _ in steps), hosts=(accepted.host,))
+        reason = f"{accepted.host} accepted a token that was signed after the key {key} was revoked"
+        return Verdict(self._property.name, Status.INVALID, reason, evidence)
+
+    def finish(self) -> Verdict:
+        gap = self._gap()
+        if gap:
+            return Verdict(self._property.name, Status.UNKNOWN, gap)
+        reason = "no token that was signed after a revocation was accepted" if self._revoked else "no key was stolen or revoked"
+        return Verdict(self._property.name, Status.VALID, reason)
+
+    def _gap(self) -> str:
+        """Return why the run does not show that revocation works, or an empty string if it does."""
+        prop = self._property
+        if self._unsigned is not None:
+            return f"a token of a revoked key was accepted, but no host observed {prop.signed}={render(self._unsigned)}"
+        for key in self._stolen:
+            if key not in self._revoked:
+                return f"the key {render(key)} was stolen, but no host observed {prop.revoked}={render(key)}"
+            if key not in self._tested:
+                needed = f"`{prop.signed}` and then `{prop.rejected}` for a token of that key"
+                return f"the revocation of {render(key)} was not tested: after it, no hosts observed {needed}"
+        return ""
+
+
+def _item(event: Observe, name: str) -> tuple[Value, Value] | None:
+    if name not in event.values:
+        return None
+    match event.values[name]:
+        case (key, token):
+            return key, token
+        case other:
+            raise HistoryError(f"{event.host} observed {name}={render(other)}, but RevocationEnforced needs a pair (key, token)")

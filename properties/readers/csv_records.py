@@ -1,0 +1,170 @@
+"""Histories in tables, as spreadsheets and data frames write them: a header with the names of the fields, then a row for each record.
+
+    process,type,f,value,time
+    0,invoke,write,3,10
+
+The names are those that fields have in JSON, for events and for whole operations; commas, semicolons or tabs separate them.  Lines above
+the header are left out.
+
+A cell has no type.  What JSON or EDN has for a value is that value (`3`, `true`, `[1,2]`, `[3 4]`, `"3"` with its quotes), an empty cell
+is nothing, and all else is a text.  A number that is not written as numbers are, `007` or `1.10`, is a text too: so two cells that differ
+never become one value, but for `3` and `3.0`, which data frames make of the same number.  Words with which programs say that there is
+nothing, such as `None`, may be texts as well, so they are refused.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from functools import lru_cache
+from itertools import chain, islice
+from typing import BinaryIO, NamedTuple
+
+import msgspec
+
+from ..history import History
+from .edn import parse_values
+from .errors import ReadError
+from .field_roles import role_of
+from .intervals import are_spans, read_spans
+from .json_records import read_records
+
+__all__ = ["Header", "find_header", "read_table"]
+
+SEPARATORS = ",;\t|"
+LONGEST_LINE = 1 << 24
+MOST_ABOVE = 20
+"""Lines that may stand above the header."""
+
+WORDS = frozenset({"process", "f", "type"})
+"""Roles whose cells are words, whatever they look like."""
+
+NOTHING = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", "undefined"})
+"""What programs write where there is nothing, but for `nil` and `null`, which EDN and JSON have."""
+
+LONGEST_NUMBER = 1000
+NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
+
+
+class Header(NamedTuple):
+    """How a table begins: the line with the names, from 0, what separates them, and the names."""
+
+    line: int
+    separator: str
+    names: tuple[str, ...]
+
+
+def find_header(head: bytes) -> Header | None:
+    """The header in the first lines of a file; None if this is no table of operations."""
+    for number, line in enumerate(head.decode(errors="replace").splitlines()[:MOST_ABOVE]):
+        for separator in SEPARATORS:
+            names = tuple(name.strip() for name in next(csv.reader([line], delimiter=separator, skipinitialspace=True), []))
+            roles = {role_of(name)[0] for name in names if name}
+            if len(names) > 2 and "f" in roles and ({"call", "return"} <= roles or ("type" in names and "process" in roles)):
+                return Header(number, separator, names)
+    return None
+
+
+class Table:
+    """The rows under a header, as maps; `first` is the one that was read already."""
+
+    def __init__(self, file: BinaryIO, header: Header, path: str) -> None:
+        self._file = file
+        self._header = header
+        self._path = path
+        self._line = 1
+        self._rows = self._read()
+        self.first = [*islice(self._rows, 1)]
+
+    def __iter__(self) -> Iterator[dict[str, object]]:
+        return chain(self.first, self._rows)
+
+    @property
+    def line(self) -> int:
+        """Where the last row begins."""
+        return self._line
+
+    def error(self, what: str) -> ReadError:
+        """The error for something wrong with the last row."""
+        return ReadError(what, self._path, self._line)
+
+    def _read(self) -> Iterator[dict[str, object]]:
+        above, separator, names = self._header
+        rows = csv.reader(self._lines(), delimiter=separator, skipinitialspace=True)
+        while True:
+            begun = rows.line_num + 1
+            try:
+                cells = next(rows, None)
+            except csv.Error as error:
+                raise ReadError(f"this is no row of a table: {error}", self._path, begun) from None
+            if cells is None:
+                return
+            if begun <= above + 1 or not any(cell.strip() for cell in cells):
+                continue
+            self._line = begun
+            if any(cell.strip() for cell in cells[len(names) :]):
+                raise self.error(f"this row has {len(cells)} cells, and the header {len(names)} names")
+            try:
+                row = {name: _value(name, cell.strip()) for name, cell in zip(names, cells, strict=False) if name}
+            except ValueError as wrong:
+                raise self.error(str(wrong)) from None
+            yield row
+
+    def _lines(self) -> Iterator[str]:
+        number = 0
+        while line := self._file.readline(LONGEST_LINE):
+            number += 1
+            if len(line) == LONGEST_LINE:
+                raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", self._path, number)
+            try:
+                text = line.decode()
+            except UnicodeDecodeError:
+                raise ReadError("this is not UTF-8 text", self._path, number) from None
+            # What stands above the header may have quotes without an end.
+            yield text if number > self._header.line else "\n"
+
+
+def read_table(
+    file: BinaryIO, header: Header, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
+) -> History:
+    """The history in a table that has this `header`, whose `ignored` fields mean nothing.
+
+    Raises:
+        ReadError: a row is no operation, or cannot follow those before it.
+    """
+    table = Table(file, header, path)
+    if are_spans(table.first):
+        return read_spans(table, path, ignored=ignored, halt=halt)
+    return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt)
+
+
+@lru_cache(1 << 14)
+def _value(name: str, cell: str) -> object:
+    """What a cell under this name says.
+
+    Raises:
+        ValueError: it may be a text, or nothing.
+    """
+    if cell in ("", "nil", "null"):
+        return None
+    if role_of(name)[0] in WORDS:
+        return cell.removeprefix(":")
+    if cell.lower() in NOTHING:
+        what = f"{name} is {cell}, which may be a text or nothing"
+        raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
+    if cell.lower() in ("true", "false"):
+        return cell.lower() == "true"
+    if NUMBER.fullmatch(cell) and len(cell) < LONGEST_NUMBER:
+        number = float(cell) if "." in cell else int(cell)
+        return number if str(number) == cell else cell
+    if cell[0] not in '["{(':
+        return cell
+    with suppress(msgspec.DecodeError, RecursionError):
+        return msgspec.json.decode(cell)
+    with suppress(ValueError):
+        values = parse_values(cell)
+        if len(values) == 1:
+            return values[0]
+    return cell

@@ -1,0 +1,229 @@
+"""One record for each operation, with the times at which it was called and returned: what most people's own harnesses write.
+
+    {"process":1,"f":"write","value":3,"call":10,"return":20}
+    {"process":2,"f":"read","result":3,"call":15,"return":25}
+
+So Porcupine has its operations.  One clock must have taken all times, and the order of the file means nothing.  An operation that never
+returned, or ended in an error, may have happened or not.
+
+What is called and what returns at the very same time overlaps, unless it is the same process that does both.  No order of events can say
+so of two processes at once.  So where several end one operation and begin another in one instant, the first keeps its order, and the
+new operations of the others go by names of their own (`1/2`), as after an unknown outcome: what is refuted is wrong all the same.
+
+Fields go by many names (see `roles`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, NamedTuple, Protocol
+
+from ..history import History, Value, render
+from .errors import ReadError
+from .field_names import ASKING, Strangers
+from .field_roles import Times, argument_in, endings, layout_of, role_of
+from .json_stream import value_of
+from .records import NEMESIS, NO_OPERATION, TRANSACTION, Recording
+
+__all__ = ["are_spans", "read_spans"]
+
+ROLES = "key, value, result or type"
+
+
+class Span(NamedTuple):
+    """An operation: when it was called and returned, at which line, and the rest of it; `answers` if there is a field for its result."""
+
+    called: float
+    returned: float | None
+    line: int
+    process: str
+    function: str
+    key: Value
+    argument: Value
+    result: Value
+    answers: bool
+    ending: str
+    error: Value
+
+
+def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
+    """True if these are whole operations, with the times of their calls, and not events of them."""
+    looked_at: list[Mapping[str, object]] = []
+    with suppress(ReadError):
+        looked_at.extend(records)
+    if not looked_at or any(_type_of(record) == "invoke" for record in looked_at):
+        return False
+    called, returned = ({role_of(name)[0] for record in looked_at for name in record} & {one} for one in ("call", "return"))
+    return bool(called) and (bool(returned) or "type" not in looked_at[0])
+
+
+class Records(Protocol):
+    """Maps one by one, wherever they come from; `line` is where the last one begins."""
+
+    @property
+    def line(self) -> int:
+        """From 1."""
+
+    def __iter__(self) -> Iterator[dict[str, object]]: ...
+
+    def error(self, what: str) -> ReadError:
+        """The error for something wrong with the last one."""
+
+
+def _type_of(record: Mapping[str, object]) -> object:
+    """The type of a record, whatever the field is called; None if there is none."""
+    with suppress(ValueError):
+        name = layout_of(record)["type"]
+        return None if name is None else record[name]
+    return None
+
+
+def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
+    """The history in such records.  `ignored` fields mean nothing; `halt` is the number of an operation at which to stop.
+
+    Raises:
+        ReadError: a record is wrong, a process did two things at a time, or nothing ever returned.
+    """
+    times, strangers = Times(), Strangers(ignored)
+    spans: list[Span] = []
+    for element in elements:
+        for name in ignored:
+            element.pop(name, None)
+        try:
+            record = unpacked(element)
+            for name in others_in((*record,)):
+                strangers.look(name, record[name], _type_of(record))
+            span = _span(record, elements.line, len(spans), times)
+        except ValueError as wrong:
+            raise elements.error(str(wrong)) from None
+        if span is not None:
+            spans.append(span)
+    if not spans:
+        raise ReadError(NO_OPERATION, path)
+    if halt is None:
+        strangers.refuse(path, ROLES)
+    if all(span.returned is None for span in spans):
+        raise ReadError("no operation has the time at which it returned, so nobody knows that any did: call it return", path)
+    told = [span.result is not None or span.argument is not None for span in spans if span.function == "generate"]
+    if told and not any(told):
+        raise ReadError("no generate has a result: whatever field has what came back is to be called result", path)
+    # Where a function has no field for what it returned, its value is that.
+    answering = {span.function for span in spans if span.answers}
+    asking = {span.function for span in spans if span.function.lower() in ASKING} - answering
+    spans = [span._replace(argument=None, result=span.argument) if span.function in asking else span for span in spans]
+    spans.sort(key=lambda span: (span.called, span.called if span.returned is None else span.returned))
+    if halt is not None and halt < len(spans):
+        raise ReadError("here begins the operation that was looked for", path, spans[halt].line)
+    recording, start = Recording(), spans[0].called
+    times.settle(start, max(span.called if span.returned is None else span.returned for span in spans), 2 * len(spans))
+    for time, ends, place, process in _events(spans, path):
+        span = spans[place]
+        kind, value = (span.ending, span.result) if ends else ("invoke", span.argument)
+        try:
+            recording.add(process, kind, span.function, value, span.key, span.error if ends else None, times.nanoseconds(time - start))
+        except ValueError as wrong:
+            raise ReadError(str(wrong), path, span.line) from None
+    return recording.history(path)
+
+
+@lru_cache(1024)
+def others_in(fields: tuple[str, ...]) -> tuple[str, ...]:
+    """The fields that have no role in such a record."""
+    return tuple(name for name in fields if role_of(name)[0] is None)
+
+
+def unpacked(record: dict[str, object]) -> dict[str, object]:
+    """The record with the parts of what was given and came back in fields of their own.
+
+    So Porcupine's operations are in Go, `{"Input": {"Op": "put", "Key": "x", "Value": 1}, "Output": {"Value": ""}}`, where input and output
+    are structures with the function among them.
+    """
+    layout = layout_of(record)
+    given = record.get(layout["value"]) if layout["f"] is None and layout["value"] is not None else None
+    if not isinstance(given, dict) or layout_of(given)["f"] is None:
+        return record
+    inner = {name: one for name, one in record.items() if name not in (layout["value"], layout["result"])} | given
+    told = None if layout["result"] is None else record[layout["result"]]
+    if isinstance(told, dict):
+        answer = layout_of(told)
+        name = answer["result"] or answer["value"]
+        inner |= {one: other for one, other in told.items() if one != name}
+        told = None if name is None else told[name]
+    return inner | {"result": told}
+
+
+def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int, str]]:
+    """Time, whether it is a return, the place of the operation, and the name of its process.
+
+    In each instant calls come first and returns last, but for those of the one process that goes on at once.
+    """
+    begun = {(span.called, span.process) for span in spans}
+    going: dict[float, str] = {}
+    for span in spans:
+        if span.returned is not None and span.called < span.returned and (span.returned, span.process) in begun:
+            going.setdefault(span.returned, span.process)
+    events = [(span.called, 2 if going.get(span.called) == span.process else 0, place) for place, span in enumerate(spans)]
+    for place, span in enumerate(spans):
+        if span.returned is not None:
+            at_once = going.get(span.returned) == span.process and span.called < span.returned
+            events.append((span.returned, 1 if at_once else 3, place))
+    busy: dict[str, int] = {}
+    names: dict[int, str] = {}
+    lives: dict[str, int] = {}
+    for time, order, place in sorted(events):
+        process, ends = spans[place].process, order % 2 == 1
+        if ends:
+            if busy.get(names[place]) == place:
+                del busy[names[place]]
+        else:
+            name = process
+            while name in busy:
+                before = spans[busy[name]]
+                if before.returned is not None and before.returned > time:
+                    what = f"process {process} calls {spans[place].function} while its {before.function} (line {before.line}) is still open"
+                    raise ReadError(f"{what}: a process has one operation at a time", path, spans[place].line)
+                lives[process] = lives.get(process, 1) + 1
+                name = f"{process}/{lives[process]}"
+            busy[name] = place
+            names[place] = name
+        yield time, ends, place, names[place]
+
+
+def _span(record: Mapping[Any, object], line: int, number: int, times: Times) -> Span | None:
+    """The operation in a record; None if it is one of the nemesis.
+
+    Raises:
+        ValueError: it is none; says why.
+    """
+    layout = layout_of(record)
+    process = record.get(layout["process"])
+    if process == NEMESIS:
+        return None
+    called, returned = times.of(record, layout, "call"), times.of(record, layout, "return")
+    function, value, result = record.get(layout["f"]), record.get(layout["value"]), record.get(layout["result"])
+    ending, error = endings(record, layout)
+    if called is None:
+        raise ValueError("an operation needs the time of its call")
+    if returned is not None and returned < called:
+        raise ValueError("this operation returned before it was called")
+    if function is None and isinstance(value, list) and all(isinstance(one, list) for one in value):
+        function = TRANSACTION
+    if not isinstance(function, str):
+        named = "" if function is None else f", and not {render(value_of(function))}"
+        raise ValueError(f"an operation needs an f, the name of the function that was called{named}")  # noqa: TRY004  # callers catch ValueError
+    if not isinstance(process, int | str | None):
+        raise ValueError(f"a process is a number or a name, and not {render(value_of(process))}")  # noqa: TRY004  # as above
+    if function.lower() in ASKING and isinstance(result, dict):
+        raise ValueError(f"the result of {function} is an object here: put there only what came back")
+    value = argument_in(record, layout, function)
+    answers = layout["result"] is not None
+    if function == TRANSACTION and not answers:
+        result = value
+    if returned is None and ending == "fail":
+        returned = called  # it did nothing, whenever that was known
+    kind = ending or ("ok" if returned is not None else "info")
+    name = f"unnamed {number + 1}" if process is None else str(process)
+    key = value_of(record.get(layout["key"]))
+    return Span(called, returned, line, name, function, key, value_of(value), value_of(result), answers, kind, value_of(error))
