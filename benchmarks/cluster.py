@@ -38,9 +38,9 @@ from killpoint.model.civictrust.recovery import issue_command, session_of
 from killpoint.model.civictrust.store import ContentStore
 from killpoint.model.raft import Entry, Persist, RaftStorage, Request, SessionTable, Snapshot
 from killpoint.real.service import background
+from killpoint.real.service.auth import Signer
 from killpoint.real.service.client import Connection, NoAnswerError, RefusedError, UnreachableError
 from killpoint.real.service.disk import FreshDisk
-from killpoint.real.service.proof import Signer
 
 SUBJECT = "lot 7 belongs to Ada, who bought it from Bob for a price that both have agreed upon"
 

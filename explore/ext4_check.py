@@ -13,7 +13,7 @@ import msgspec
 
 from ..properties.history import Incident
 from ..properties.verdict import Status
-from ..report.wording import clean, counted
+from ..report.formatting import clean, counted
 from ..sim.authors import AuthorError
 from ..sim.debugging import ignoring_breakpoints
 from ..sim.disk_states import crash_states

@@ -24,10 +24,10 @@ import msgspec
 from ..properties._support.atomic_write import write_whole
 from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
-from ..report.tally import Tally
+from ..report.formatting import counted
+from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.verdicts import indented
-from ..report.wording import counted
 from ..sim import codec
 from ..sim.mix import drawn
 from ..sim.record import Record

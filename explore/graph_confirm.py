@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..properties.graph_check import GraphCheck, check_on_graph
-from ..report.wording import clean
+from ..report.formatting import clean
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 

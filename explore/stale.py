@@ -7,8 +7,8 @@ struck, the digest of the scenario's source files, and the version of the simula
 
 from __future__ import annotations
 
+from ..report.formatting import clean, idle_text
 from ..report.text import action_text
-from ..report.wording import clean, idle_text
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.debugging import ignoring_breakpoints

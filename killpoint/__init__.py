@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from .analysis.sampling import sample
     from .checking import check
     from .explore.drills import Drill, ends, observes
-    from .pictures import Picture, draw
     from .recorder import Recorder
     from .run import Run, load
     from .sim import faults
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
     from .testing.crashes import check_crashes
     from .testing.errors import ClusterError, KillpointWarning, PropertyFailedError
     from .testing.machine import machine
+    from .visualize import Picture, draw
 
 __all__ = [
     "Boundary",
@@ -77,7 +77,7 @@ _HOMES = {
     "analysis.sampling": ("sample",),
     "checking": ("check",),
     "explore.drills": ("Drill", "ends", "observes"),
-    "pictures": ("Picture", "draw"),
+    "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "run": ("Run", "load"),
     "sim.host": ("Disk", "Host", "Message"),

@@ -17,6 +17,16 @@ from typing import Any
 __all__ = ["MOVED", "install"]
 
 MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
+    "checking.advice": ("checking.hints", {}),
+    "checking.earliest": ("checking.first_violation", {}),
+    "checking.examined": ("checking.runner", {}),
+    "checking.own": ("checking.user_models", {}),
+    "checking.question": ("checking.request", {}),
+    "checking.spellings": ("checking.normalize", {}),
+    "checking.tested": ("checking.vacuity", {}),
+    "cli.gather": ("cli.explore_results", {}),
+    "cli.piped": ("cli.stdin", {}),
+    "cli.reading": ("cli.read_progress", {}),
     "explore.alarm": ("explore.campaign.sampling_timer", {}),
     "explore.arming": ("explore.shrink.arming", {}),
     "explore.batch": ("explore.campaign.batch", {}),
@@ -82,6 +92,8 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         "Successions": "LeaderChurn", "killpoints": "prefer_killpoints", "CRASHES": "explore.nemeses.double_crash:CRASHES",
     }),
     "explore.trials": ("explore.shrink.runner", {}),
+    "orphans": ("stale_schedules", {}),
+    "pictures": ("visualize", {}),
     "properties.bags": ("properties.models.unordered_queue", {}),
     "properties.beginnings": ("properties.linearizability.first_invalid_prefix", {}),
     "properties.collecting": ("properties._support.batch_monitor", {}),
@@ -180,6 +192,21 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "properties.workloads.order": ("properties.workloads.causal_reverse", {}),
     "properties.workloads.sums": ("properties.workloads.counter_final", {}),
     "properties.zones": ("properties.linearizability.specialized.register", {}),
+    "real.diary": ("real.event_log", {}),
+    "real.gate": ("real.link_filter", {}),
+    "real.image": ("real.disk_image", {}),
+    "real.line": ("real.control_channel", {}),
+    "real.orders": ("real.control_messages", {}),
+    "real.service.door": ("real.service.listener", {}),
+    "real.service.journal": ("real.service.status_log", {}),
+    "real.service.life": ("real.service.lifecycle", {}),
+    "real.service.links": ("real.service.peers", {}),
+    "real.service.proof": ("real.service.auth", {}),
+    "report.bars": ("report.history_data", {}),
+    "report.diagram": ("report.spacetime_data", {}),
+    "report.past": ("report.causal_past", {}),
+    "report.tally": ("report.stats", {}),
+    "report.wording": ("report.formatting", {}),
 }
 """For each old module: the new module, which may be the same, and the old names that it lacks.
 

@@ -18,8 +18,8 @@ from types import FrameType, TracebackType
 from typing import Any, NamedTuple
 
 from .moment import short_path
-from .report.diagram import evidence_items
-from .report.wording import clean, event_text, instant
+from .report.formatting import clean, event_text, instant
+from .report.spacetime_data import evidence_items
 from .sim.debugging import call_as_debugger
 from .sim.frames import is_program
 from .sim.interpose import running

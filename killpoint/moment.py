@@ -15,7 +15,7 @@ from types import MemberDescriptorType
 import msgspec
 
 from .properties.history import Value, render
-from .report.wording import clean, instant
+from .report.formatting import clean, instant
 from .sim.disk import DiskImage
 from .sim.frames import is_program
 from .sim.machine import Machine

@@ -18,8 +18,8 @@ import pytest
 
 from .cli.errors import is_bad_input
 from .explore.options import PROFILES, Options, as_seed, current, use
-from .orphans import Explored
 from .pytest_summary import PREFIX, write_summary
+from .stale_schedules import Explored
 
 if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr

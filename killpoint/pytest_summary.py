@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from .explore.options import Options
-from .orphans import Explored, orphans, orphans_of_corpus
+from .stale_schedules import Explored, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter

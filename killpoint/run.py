@@ -19,14 +19,13 @@ from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning
 from .moment import FileState, HostState, Moment, UnknownHostError, capture
-from .pictures import Picture, draw
 from .properties._support.atomic_write import write_whole
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
 from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
-from .report.past import fault_events, past_lines
+from .report.causal_past import fault_events, past_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .sim import codec
@@ -37,6 +36,7 @@ from .sim.scenario import Scenario
 from .sim.schedule import Schedule
 from .sim.session import Session, run
 from .tables import Table
+from .visualize import Picture, draw
 
 if TYPE_CHECKING:
     from .diff import Difference
@@ -74,7 +74,7 @@ class Explanation:
     """The causal past of a violation: everything that can have had a part in it, and nothing that cannot.
 
     `graph` is networkx's, see `properties/graph.py`; `words` are its events in order, one line each.  Printed, it shows the events that
-    the verdict names, irregular deliveries, faults, and the events nearest to the violation (`report/past.py`).
+    the verdict names, irregular deliveries, faults, and the events nearest to the violation (`report/causal_past.py`).
     """
 
     def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None) -> None:
@@ -240,7 +240,7 @@ class Run:
         return Timeline(self.record, None if until is None else end_of(parse_time(until)))
 
     def picture(self, prop: Linearizable | None = None) -> Picture:
-        """What clients did, and in which order it took effect; or why there is no such order (see `pictures.py`).
+        """What clients did, and in which order it took effect; or why there is no such order (see `visualize.py`).
 
         The order is that of the scenario's first property that asks for one, unless another is given.
         """

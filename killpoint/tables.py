@@ -7,7 +7,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
 from .properties.history import Value, render
-from .report.wording import clean
+from .report.formatting import clean
 
 if TYPE_CHECKING:
     from pandas import DataFrame  # type: ignore[import-untyped, import-not-found, unused-ignore]  # optional

@@ -11,9 +11,9 @@ from ..sim.calling import carry_out
 from ..sim.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
-from .diary import Diary
+from .control_channel import Happening, crash_detail
+from .event_log import Diary
 from .host import RealClient
-from .line import Happening, crash_detail
 
 __all__ = ["Desk", "OwnLine"]
 

@@ -18,9 +18,9 @@ from ..properties.history import Value
 from ..sim.machine import PLAIN, REPLY, REQUEST, UnknownHost
 from ..sim.noise import keyed_integer
 from ..sim.payload import encode, encode_observed
+from .control_channel import Key, Line, happening
 from .disk import RealDisk
-from .gate import Gate
-from .line import Key, Line, happening
+from .link_filter import Gate
 from .transport import Transport
 
 __all__ = ["Identity", "Parcel", "RealClient", "RealHost"]

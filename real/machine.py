@@ -25,10 +25,10 @@ from ..sim.aim import Armed
 from ..sim.disk_trouble import DiskTroubles
 from ..sim.memory import MemoryLimits
 from .clock import MachineClock
-from .image import RealImage
-from .line import Crossing, Happening
-from .orders import Armed as ArmedBoundaries
-from .orders import Conditions, Cuts, Go, Setup, Told
+from .control_channel import Crossing, Happening
+from .control_messages import Armed as ArmedBoundaries
+from .control_messages import Conditions, Cuts, Go, Setup, Told
+from .disk_image import RealImage
 from .wire import Frames, frame
 
 __all__ = ["RealMachine"]

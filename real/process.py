@@ -17,9 +17,9 @@ import trio
 from ..explore.catalog import find_scenario
 from ..sim.host import Program
 from .clock import WallClock
+from .control_channel import ProcessLine, crash_detail, happening
+from .control_messages import Armed, Conditions, Cuts, Go, Setup, Told
 from .host import Identity, RealHost
-from .line import ProcessLine, crash_detail, happening
-from .orders import Armed, Conditions, Cuts, Go, Setup, Told
 from .sockets import install
 from .wire import Frames, receive
 

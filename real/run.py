@@ -34,9 +34,9 @@ from ..sim.session import LINGER
 from ..sim.striking import lasting
 from ..sim.validation import validated
 from .clients import Desk, OwnLine
+from .control_messages import Setup
 from .host import Identity, RealClient
 from .machine import OUTPUT, RealMachine
-from .orders import Setup
 from .sockets import addresses_for, resolving
 from .wire import SECRET_SIZE
 from .world import BOOT_TIMEOUT, RealWorld

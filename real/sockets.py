@@ -22,7 +22,7 @@ from typing import Any
 
 import trio
 
-from .gate import Gate
+from .link_filter import Gate
 
 __all__ = ["addresses_for", "install", "resolving"]
 

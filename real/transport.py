@@ -15,7 +15,7 @@ from typing import Any
 
 import trio
 
-from .gate import Gate
+from .link_filter import Gate
 from .wire import SECRET_SIZE, FrameError, Frames, frame
 
 __all__ = ["Transport"]

@@ -19,8 +19,8 @@ from ..sim.fault_ends import FaultEnds
 from ..sim.membership import REMOVED, SPARE, Membership
 from ..sim.striking import end as end_fault
 from ..sim.striking import outcome, strike
-from .diary import Diary
-from .line import Crossing, Happening
+from .control_channel import Crossing, Happening
+from .event_log import Diary
 from .machine import RealMachine
 from .network import RealNetwork
 

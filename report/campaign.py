@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from .formatting import clean, counted
 from .page import asset, safe
-from .tally import Tally
-from .wording import clean, counted
+from .stats import Tally
 
 __all__ = ["CampaignReport", "Group", "campaign_page", "failure_lines", "seed_lines"]
 

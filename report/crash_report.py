@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from .wording import clean, counted
+from .formatting import clean, counted
 
 __all__ = ["CrashReport", "CrashSite", "DiskCall", "FileState", "Source", "Suggestion", "crash_report_lines", "place_text"]
 

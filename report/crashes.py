@@ -7,8 +7,8 @@ from collections.abc import Iterable
 import msgspec
 
 from ..sim.disk_states import COUNTLESS
+from .formatting import clean, counted
 from .verdicts import columns
-from .wording import clean, counted
 
 __all__ = ["Coverage", "Row", "coverage_text", "crash_table"]
 

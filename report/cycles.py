@@ -12,7 +12,7 @@ from math import cos, hypot, pi, sin
 
 from ..properties.history import Operation
 from ..properties.isolation import Anomaly, Step, deeds
-from .wording import clean, short
+from .formatting import clean, short
 
 __all__ = ["anomaly_figure"]
 

@@ -20,8 +20,8 @@ from ..sim.digest import canonical
 from ..sim.record import Record
 from ..sim.schedule import Action, Override, Schedule
 from ..sim.trace import TraceEvent
+from .formatting import call_text, clean, message_name, scheduled, seconds, value_text
 from .text import action_text, override_text
-from .wording import call_text, clean, message_name, scheduled, seconds, value_text
 
 __all__ = ["WINDOW", "Change", "first_difference", "later_changes", "operation_changes", "schedule_changes"]
 

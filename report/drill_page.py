@@ -11,8 +11,8 @@ from math import floor, log10
 
 from .drill import Call, DrillReport, Lane, Moment
 from .drill_text import COUNTS, KINDS, count_text, identity, lost_text, took
+from .formatting import clean, short
 from .page import asset, safe
-from .wording import clean, short
 
 __all__ = ["drill_page"]
 

@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterable, Sequence
 
 from .drill import Counts, DrillReport
+from .formatting import clean, counted
 from .verdicts import columns, indented
-from .wording import clean, counted
 
 __all__ = [
     "COUNTS",

@@ -13,7 +13,7 @@ import msgspec
 
 from ..properties.history import Value
 from ..sim.trace import TraceEvent
-from .wording import link_pairs, value_text
+from .formatting import link_pairs, value_text
 
 __all__ = ["TERMS", "Cut", "HostState", "Span", "cuts", "spans", "states_at"]
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 
 from ..properties.history import Event, Incident
 from ..sim.trace import TraceEvent
+from .formatting import clean, event_text, value_text
 from .hosts import cuts, spans
-from .wording import clean, event_text, value_text
 
 __all__ = ["Band", "bands_of"]
 

@@ -23,8 +23,8 @@ import msgspec
 from ..properties.history import Value
 from ..sim.network import LATENCY
 from ..sim.trace import TraceEvent
+from .formatting import NAMELESS, duration, message_name, value_text
 from .hosts import TERMS
-from .wording import NAMELESS, duration, message_name, value_text
 
 __all__ = ["Arrow", "arrows", "message_types"]
 

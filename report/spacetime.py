@@ -6,7 +6,7 @@ disks, faults, roles and the verdict share one picture, and the verdict stands i
 it fell, its causal past in full colour.
 
 The page holds words as HTML (verdict, schedule, legend), which are there without a script, the run as a compact table
-(`diagram.py`), and a plain script that draws the table for the window it finds itself in.
+(`spacetime_data.py`), and a plain script that draws the table for the window it finds itself in.
 
 The page is a pure function of the record: same record, same bytes.  Nothing of a run is ever markup: texts are escaped, the table
 is JSON without a `<`, and the script builds what it shows from text nodes.  About 50 bytes per message, and 75 kB for the rest.
@@ -24,10 +24,11 @@ from ..properties.verdict import Status, Verdict
 from ..sim.record import Record, Strike
 from ..sim.schedule import Call
 from ..sim.trace import TraceEvent
-from .diagram import Item, evidence_items, table
+from .formatting import clean, event_text, scheduled, seconds
 from .layout import Layout, arrange
 from .messages import arrows, message_types
 from .page import asset, document, framed, safe
+from .spacetime_data import Item, evidence_items, table
 from .text import (
     CALMED,
     action_text,
@@ -40,7 +41,6 @@ from .text import (
     strike_text,
     verdict_lines,
 )
-from .wording import clean, event_text, scheduled, seconds
 
 __all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
 

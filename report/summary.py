@@ -11,8 +11,8 @@ from rich.table import Table
 from rich.text import Text
 
 from ..properties.verdict import Status
-from .tally import NO_PHASE, Tally
-from .wording import clean, counted
+from .formatting import clean, counted
+from .stats import NO_PHASE, Tally
 
 __all__ = ["summary_table"]
 

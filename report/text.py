@@ -17,9 +17,9 @@ from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from ..sim.trace import TraceEvent
+from .formatting import clean, counted, duration, event_text, idle_text, instant, scheduled, seconds, value_text
 from .hosts import HostState, states_at
 from .verdicts import columns, indented, operation_lines, verdict_lines
-from .wording import clean, counted, duration, event_text, idle_text, instant, scheduled, seconds, value_text
 
 __all__ = [
     "CALMED",

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from ..properties._support.time_format import spans
 from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import SAID, Verdict
-from .wording import clean, result_text
+from .formatting import clean, result_text
 
 __all__ = ["columns", "indented", "operation_lines", "verdict_lines"]
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import combinations
 
-from ...report.tally import Tally
-from ...report.wording import counted
+from ...report.formatting import counted
+from ...report.stats import Tally
 
 __all__ = ["Novelty", "situations"]
 

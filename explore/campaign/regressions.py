@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from ...report.crash_report import CrashReport, crash_report_lines
+from ...report.formatting import counted
 from ...report.text import conditions_text, failing_lines, run_lines
-from ...report.wording import counted
 from ...sim import codec
 from ...sim.fs.models import EXT4
 from ...sim.record import Record

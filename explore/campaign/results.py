@@ -24,7 +24,7 @@ from typing import Self
 import msgspec
 
 from ...report.campaign import CampaignReport, Group
-from ...report.tally import Tally
+from ...report.stats import Tally
 from .batch import Batch, Campaign, Failed
 from .sources import LocalSources, Source, edited_since
 

@@ -16,7 +16,7 @@ from ...properties.invariants.selectors import Selector, arguments_of, listed, r
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Status, Verdict
 from ...report.drill import Counts
-from ...report.wording import clean
+from ...report.formatting import clean
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 

@@ -14,10 +14,10 @@ from ...properties.history import Incident, Observe, Operation, Outcome
 from ...properties.verdict import Status, Verdict
 from ...report.drill import Call as Bar
 from ...report.drill import Check, DrillReport, Lane, Moment, Stretch
+from ...report.formatting import call_text, clean, counted, duration
 from ...report.hosts import cuts, spans
 from ...report.text import action_text, strike_text
 from ...report.verdicts import verdict_lines
-from ...report.wording import call_text, clean, counted, duration
 from ...sim import codec
 from ...sim.record import Record, Strike
 from ...sim.scenario import Scenario

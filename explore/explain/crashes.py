@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 from ...properties.history import Incident
 from ...report.crash_report import CrashReport, CrashSite, Suggestion
-from ...report.wording import counted
+from ...report.formatting import counted
 from ...sim.authors import AuthorError
 from ...sim.debugging import ignoring_breakpoints
 from ...sim.fs.nodes import Node

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from ...report.crash_report import FileState
-from ...report.wording import counted
+from ...report.formatting import counted
 from ...sim.disk import DiskImage
 from ...sim.fs.nodes import SECTOR, Directory, Inode, Node, Symlink, walk
 

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from ..properties.history import History, Incident, Observe, Value
-from ..report.wording import link_pairs
+from ..report.formatting import link_pairs
 from ..tables import Table
 
 __all__ = ["FAILOVERS", "failover_table"]

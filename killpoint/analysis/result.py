@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from ..report.wording import clean, counted
+from ..report.formatting import clean, counted
 from ..run import Run
 from ..sim.scenario import Scenario
 from ..sim.session import run

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from ..properties.history import History, Outcome, Value
 from ..properties.verdict import Verdict
+from ..report.formatting import event_text
 from ..report.text import operations_table
-from ..report.wording import event_text
 from ..sim.record import ENDED, Record
 from ..sim.schedule import Call, Inject
 from ..sim.trace import TraceEvent

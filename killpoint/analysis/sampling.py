@@ -9,7 +9,7 @@ from numbers import Integral, Real
 from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
-from ..report.wording import clean
+from ..report.formatting import clean
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.validation import validated
 from .frames import require

@@ -7,9 +7,9 @@ specifications of the user's own, `limits` ends what takes too long or too much.
 from ..properties.isolation import LEVELS, WORKLOADS
 from ..properties.readers import ReadError
 from .catalog import CHECKERS, CONSISTENCY, ISOLATION, MODELS, UnknownModelError, fitting, functions_known, functions_of, models, none_fits
-from .examined import Examined, as_meant, check, examine
-from .own import is_reference
-from .question import Question
+from .request import Question
+from .runner import Examined, as_meant, check, examine
+from .user_models import is_reference
 
 __all__ = [
     "CHECKERS",

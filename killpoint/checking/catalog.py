@@ -37,7 +37,7 @@ from ..properties.workloads import (
     UniqueIds,
     Workload,
 )
-from .spellings import SYNONYMS
+from .normalize import SYNONYMS
 
 __all__ = [
     "ASKING",

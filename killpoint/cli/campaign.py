@@ -11,9 +11,9 @@ import msgspec
 from ..explore.campaign.results import Results, ResultsError
 from ..properties._support.atomic_write import write_whole
 from ..report.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
+from ..report.formatting import counted
+from ..report.stats import as_json
 from ..report.summary import summary_table
-from ..report.tally import as_json
-from ..report.wording import counted
 from .console import code_of, print_json, refuse_unwritable, result_console, show
 
 __all__ = ["run", "show_report"]

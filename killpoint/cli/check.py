@@ -19,8 +19,8 @@ from ..report.verdicts import verdict_lines
 from .arguments import VALID, UsageError
 from .child import in_child
 from .console import as_plain, code_of, print_json, refuse_unwritable, show, telling
-from .piped import on_disk
-from .reading import Reading
+from .read_progress import Reading
+from .stdin import on_disk
 
 __all__ = ["run"]
 
@@ -102,7 +102,7 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
     except MemoryError:
         return Verdict(model, Status.UNKNOWN, "not decided, as there is no more memory")
     if options.html is not None:
-        from ..pictures import Picture  # noqa: PLC0415  # few want one, and it takes a while to import
+        from ..visualize import Picture  # noqa: PLC0415  # few want one, and it takes a while to import
 
         try:
             Picture.of(examined, f"{options.file.name}, {model}", options.timeout).save(options.html)

@@ -14,8 +14,8 @@ from ..properties.readers import read_history
 from ..properties.writers import export, write_as
 from .arguments import VALID
 from .console import refuse_unwritable, show
-from .piped import on_disk
-from .reading import Reading
+from .read_progress import Reading
+from .stdin import on_disk
 
 __all__ = ["run"]
 

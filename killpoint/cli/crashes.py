@@ -29,7 +29,7 @@ from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
 from ..properties._support.atomic_write import write_whole
 from ..properties.verdict import Status
 from ..report.crashes import Coverage, coverage_text, crash_table
-from ..report.wording import clean, counted
+from ..report.formatting import clean, counted
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject

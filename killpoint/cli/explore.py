@@ -28,15 +28,15 @@ from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
 from ..properties._support.interruption import watching
 from ..properties.verdict import Status
+from ..report.formatting import counted
+from ..report.stats import Tally, as_json
 from ..report.summary import summary_table
-from ..report.tally import Tally, as_json
-from ..report.wording import counted
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .console import Pulse, as_plain, code_of, print_json, progress_bar, result_console, show, tell
-from .gather import campaign_of, gather, pool_for
+from .explore_results import campaign_of, gather, pool_for
 from .interrupt import Interruptible
 from .scenarios import sound_scenario
 from .shrink import followed

@@ -7,7 +7,7 @@ from argparse import Namespace
 from contextlib import suppress
 
 from ..explore.catalog import find_scenario
-from ..report.wording import counted
+from ..report.formatting import counted
 from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show

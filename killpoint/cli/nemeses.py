@@ -6,8 +6,8 @@ from argparse import Namespace
 
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.selection import available
+from ..report.formatting import clean
 from ..report.verdicts import columns
-from ..report.wording import clean
 from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show

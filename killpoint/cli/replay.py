@@ -10,8 +10,8 @@ from ..debugger import NoStopError, host_breakpoints
 from ..explore.explain.crashes import explain_crashes
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
+from ..report.formatting import instant
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
-from ..report.wording import instant
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate

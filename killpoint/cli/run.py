@@ -15,10 +15,10 @@ from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import SCHEDULE, run_for_real
+from ..report.formatting import counted
 from ..report.spacetime import spacetime_html
-from ..report.tally import as_json
+from ..report.stats import as_json
 from ..report.text import failing_lines, run_lines, verdict_lines
-from ..report.wording import counted
 from ..run import reference_from, scenario_of
 from ..sim import codec
 from ..sim.asked import Sendings

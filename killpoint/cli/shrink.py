@@ -12,8 +12,8 @@ from rich.progress import Progress
 from ..explore import shrink
 from ..explore.finding import found, limit, next_step
 from ..explore.shrink.shrinker import Shrinker
+from ..report.formatting import counted
 from ..report.text import action_text
-from ..report.wording import counted
 from ..run import load
 from ..sim import codec
 from ..sim.record import Record

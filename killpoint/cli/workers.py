@@ -20,7 +20,7 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
-from ..report.tally import Tally
+from ..report.stats import Tally
 from .console import tell
 
 __all__ = ["ROW", "Campaign", "batches", "tallies", "tallies_of"]

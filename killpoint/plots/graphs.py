@@ -22,7 +22,7 @@ from ..properties.graph_check import GraphCheck
 from ..properties.graph_cycles import Counterexample
 from ..properties.history import Operation, clients_of, render
 from ..properties.verdict import Verdict
-from ..report.wording import call_text, short
+from ..report.formatting import call_text, short
 from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 
 __all__ = ["graph"]

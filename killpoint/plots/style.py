@@ -8,7 +8,7 @@ from typing import Any
 from matplotlib import pyplot as plt
 from matplotlib.axes import Axes
 
-from ..report.wording import short
+from ..report.formatting import short
 
 __all__ = ["BLUE", "GREY", "OUTCOMES", "PALETTE", "RED", "axes", "finish", "label", "no_data"]
 

@@ -12,7 +12,7 @@ from ..explore.campaign.check_timeout import Patience, listening, longest
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.options import current
-from ..report.wording import clean
+from ..report.formatting import clean
 from ..sim.authors import AuthorError
 from ..sim.record import Record
 from .config import NO_SETTINGS, Config, configure

@@ -14,7 +14,7 @@ from ..explore.generate import crossings
 from ..explore.nemeses.context import fault_mix
 from ..explore.options import current
 from ..properties.history import Value
-from ..report.tally import Tally
+from ..report.stats import Tally
 from ..sim import faults
 from ..sim.fault import ANY, Fault
 from ..sim.mix import FaultMix, drawn

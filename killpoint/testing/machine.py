@@ -20,8 +20,8 @@ from ..explore.finding import expected
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
-from ..report.tally import Tally
-from ..report.wording import counted
+from ..report.formatting import counted
+from ..report.stats import Tally
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from hypothesis import Verbosity
 
 from ..explore.campaign.loop import search
-from ..report.wording import counted
+from ..report.formatting import counted
 from ..sim.record import Record
 from .progress import Progress, events_of
 

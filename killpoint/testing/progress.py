@@ -10,8 +10,8 @@ from typing import Any
 from hypothesis.statistics import describe_statistics
 
 from ..explore.campaign.coverage import Novelty
-from ..report.tally import Tally
-from ..report.wording import counted
+from ..report.formatting import counted
+from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
 

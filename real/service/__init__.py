@@ -4,7 +4,8 @@ The other modules of `real` run programs for a test, under a supervisor that kil
 program runs for months: its peers are processes on other machines, its clients are strangers, and it is stopped and started by whoever
 operates it.
 
-Reading order: `wire.py` (frames and values), `protocol.py` (what is sent), `proof.py` (who may talk), `links.py` (messages to other
-members), `door.py` (who connects, and what they may ask), `disk.py`, `host.py` (the Host protocol over all of these), `life.py` (a process
+Reading order: `wire.py` (frames and values), `protocol.py` (what is sent), `auth.py` (who may talk), `peers.py` (messages to other
+members), `listener.py` (who connects, and what they may ask), `disk.py`, `host.py` (the Host protocol over all of these), `lifecycle.py` (a
+process
 from start to end), `background.py` (processes that outlive the command that started them), `client.py` (the other side).
 """

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from .life import ServiceError
+from .lifecycle import ServiceError
 
 __all__ = ["holder", "start", "stop"]
 

@@ -14,7 +14,7 @@ from typing import Self
 import msgspec
 
 from ...properties.history import Value
-from .proof import Signer
+from .auth import Signer
 from .protocol import ANSWERED, Address, Answer, Ask, Greeting
 from .wire import GREETING, LONGEST, Frames, WireError, decode, encode, frame
 

@@ -16,7 +16,7 @@ import msgspec
 import trio
 
 from ..disk import RealDisk
-from .journal import Journal
+from .status_log import Journal
 
 __all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
 

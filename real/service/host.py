@@ -18,9 +18,9 @@ import trio
 
 from ...properties.history import Value
 from .disk import MARKS, ServiceDisk
-from .door import Door, Rules
-from .journal import Journal
-from .links import Cluster, Links
+from .listener import Door, Rules
+from .peers import Cluster, Links
+from .status_log import Journal
 from .wire import Dialect, WireError, decode, encode
 
 __all__ = ["SERVICE", "Identity", "ServiceHost", "UnknownMember"]

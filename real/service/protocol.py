@@ -1,7 +1,7 @@
 """What is sent on a connection to a process in service, in the order in which it is sent.
 
 The listener begins with a `Greeting`.  A member answers with an `Introduction`, is answered with the listener's proof, and then sends
-messages, each behind its checksum.  A client sends an `Ask` and gets an `Answer`, any number of times.  `proof.py` says what is proved.
+messages, each behind its checksum.  A client sends an `Ask` and gets an `Answer`, any number of times.  `auth.py` says what is proved.
 """
 
 from __future__ import annotations

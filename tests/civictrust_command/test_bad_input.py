@@ -10,7 +10,7 @@ from clusters import civictrust, until
 
 from killpoint.model.civictrust.command.installation import NODE, OPERATOR
 from killpoint.model.wal.segment import Header
-from killpoint.real.service.life import ServiceError, locked
+from killpoint.real.service.lifecycle import ServiceError, locked
 
 
 def is_one_sentence(done, *words: str) -> None:

@@ -9,8 +9,8 @@ import pytest
 from clusters import cluster, until
 
 from killpoint.model.civictrust.command.installation import CLUSTER, OPERATOR, Cluster, Operator, parse_address, read
+from killpoint.real.service.auth import Signer, member_proof, new_secret
 from killpoint.real.service.client import Connection, RefusedError, UnreachableError
-from killpoint.real.service.proof import Signer, member_proof, new_secret
 from killpoint.real.service.protocol import REFUSED, Answer, Ask, Greeting, Introduction
 from killpoint.real.service.wire import GREETING, LONGEST, REQUEST, Frames, decode, encode, frame
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from cli_runs import Killpoint
 
-from killpoint.cli.reading import Reading
+from killpoint.cli.read_progress import Reading
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
 from killpoint.properties import Incident
@@ -138,7 +138,7 @@ def test_reading_can_be_interrupted(killpoint: Killpoint, folder: Path, monkeypa
 
 def test_a_bar_is_shown_where_somebody_sees_it_and_gone_at_the_end(folder: Path) -> None:
     code = (
-        "import sys, killpoint.cli.reading as reading\n"
+        "import sys, killpoint.cli.read_progress as reading\n"
         "reading.PATIENCE = -1.0\n"
         "with reading.Reading(quiet=False) as told:\n"
         "    told(1_000_000, 20_000_000); told(15_000_000, 20_000_000); told(20_000_000, 20_000_000); told(20_000_000, 20_000_000)"
@@ -158,7 +158,7 @@ def test_a_bar_is_shown_where_somebody_sees_it_and_gone_at_the_end(folder: Path)
 
 def test_what_follows_long_reading_is_told_as_well(folder: Path) -> None:
     code = (
-        "import sys, killpoint.cli.reading as reading\n"
+        "import sys, killpoint.cli.read_progress as reading\n"
         "reading.LONG = -1.0\n"
         "for quiet in (False, True):\n"
         "    with reading.Reading(quiet=quiet) as told:\n"

@@ -7,7 +7,7 @@ from explore_scenarios import OneServer
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import Novelty, situations
 from killpoint.explore.finding import expected
-from killpoint.report.tally import Tally
+from killpoint.report.stats import Tally
 from killpoint.sim.record import Record
 
 

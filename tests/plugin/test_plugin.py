@@ -369,7 +369,10 @@ def test_a_machine_where_a_test_is_meant_is_an_error_that_says_what_to_write(pro
 
 @pytest.mark.parametrize(
     ("damage", "reason"),
-    [("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 8"), ("sys.modules['killpoint.orphans'] = None", "cannot be loaded")],
+    [
+        ("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 8"),
+        ("sys.modules['killpoint.stale_schedules'] = None", "cannot be loaded"),
+    ],
 )
 def test_a_plugin_that_cannot_load_stops_only_sessions_that_use_killpoint(project: pytest.Pytester, damage: str, reason: str) -> None:
     project.makepyfile(test_other="def test_other(record_property):\n    record_property(1, 2)\n")

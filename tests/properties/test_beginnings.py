@@ -9,7 +9,7 @@ from effort import effort
 from test_monitors_agree import made, shown
 from unambiguous import KINDS
 
-from killpoint.checking.earliest import at_first
+from killpoint.checking.first_violation import at_first
 from killpoint.checking.limits import Limits
 from killpoint.properties import Linearizable, Status
 from killpoint.properties.history import Operation, Outcome

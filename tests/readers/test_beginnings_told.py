@@ -38,8 +38,8 @@ def test_an_advice_is_not_looked_for_without_end(tmp_path: Path, monkeypatch: py
     path = tmp_path / "history.edn"
     path.write_text(edn([(1, "read", "nil", "0"), *((0, "write", value, value) for value in "1212"), (1, "read", "nil", "2")]))
     assert "initial=0" in str(check(path, "register"))
-    monkeypatch.setattr("killpoint.checking.advice.LOOKING", 1)
-    monkeypatch.setattr("killpoint.checking.advice.EACH", 0)
+    monkeypatch.setattr("killpoint.checking.hints.LOOKING", 1)
+    monkeypatch.setattr("killpoint.checking.hints.EACH", 0)
     verdict = check(path, "register")
     assert (verdict.status, "initial=0" in str(verdict)) == (Status.INVALID, False)
 

@@ -7,7 +7,7 @@ import sys
 import trio
 
 from killpoint.real.service.disk import ServiceDisk
-from killpoint.real.service.journal import Journal
+from killpoint.real.service.status_log import Journal
 
 
 def test_sizes_that_cannot_be_written_down_now_are_written_later(tmp_path):

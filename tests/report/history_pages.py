@@ -9,10 +9,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from killpoint.pictures import Picture, draw
 from killpoint.properties import Complete, Event, History, Incident, Invoke, Outcome, Register, Value
 from killpoint.properties.specification import Specification
-from killpoint.report.bars import Bars
+from killpoint.report.history_data import Bars
+from killpoint.visualize import Picture, draw
 
 HOSTILE = "</script><script>alert(1)</script><b onload='x' class=\"y\">&amp;\u2028\ud800\x00\t]]>-->"
 

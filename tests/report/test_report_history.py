@@ -14,13 +14,13 @@ from history_pages import HOSTILE, STALE, history_of, long_register, page_of, ta
 
 from killpoint import report
 from killpoint.checking import Examined, Question, UnknownModelError, examine
-from killpoint.pictures import Picture, draw
 from killpoint.properties import CasRegister, History, Incident, Isolation, KeyValue, Linearizable, Operation, Outcome, Register
 from killpoint.properties.isolation import deeds
 from killpoint.report import history as page_module
-from killpoint.report.bars import COLUMNS
+from killpoint.report.history_data import COLUMNS
 from killpoint.report.incidents import bands_of
 from killpoint.report.lanes import lanes_of
+from killpoint.visualize import Picture, draw
 
 PAGE = page_of(STALE)
 ASSETS = Path(report.__path__[0]) / "assets"

@@ -5,8 +5,8 @@ import pytest
 from report_records import AppendEntries, RequestVote, raft_record
 
 from killpoint.properties.history import Value
+from killpoint.report.formatting import message_name
 from killpoint.report.messages import arrows, message_types
-from killpoint.report.wording import message_name
 from killpoint.sim.trace import TraceEvent
 
 

@@ -18,10 +18,10 @@ from killpoint import report
 from killpoint.properties.history import Complete, History, Invoke, Outcome, Value
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report import spacetime
-from killpoint.report.diagram import Table
+from killpoint.report.formatting import value_text
 from killpoint.report.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
+from killpoint.report.spacetime_data import Table
 from killpoint.report.text import run_lines, schedule_lines
-from killpoint.report.wording import value_text
 from killpoint.sim.record import Record, Statistics
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.trace import TraceEvent

@@ -10,8 +10,8 @@ from rich.console import Console
 
 from killpoint.properties.history import History, Incident
 from killpoint.properties.verdict import Status, Verdict
+from killpoint.report.stats import Tally, as_json
 from killpoint.report.summary import summary_table
-from killpoint.report.tally import Tally, as_json
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Inject

@@ -7,7 +7,7 @@ from report_records import raft_record
 from killpoint.properties.history import Complete, History, Invoke, Outcome
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report import text
-from killpoint.report.wording import call_text, clean, counted, duration, event_text, short, value_text
+from killpoint.report.formatting import call_text, clean, counted, duration, event_text, short, value_text
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import Kill, Partition, PowerLoss
 from killpoint.sim.host import Host

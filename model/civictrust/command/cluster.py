@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from time import monotonic, sleep
 
 from ....properties.history import Value
+from ....real.service.auth import Signer
 from ....real.service.client import Connection, NoAnswerError, UnreachableError
-from ....real.service.proof import Signer
 from .errors import NobodyKnowsError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
 from .output import rows_of

@@ -25,7 +25,7 @@ def unknown(error: BaseException) -> bool:
 def sentence_of(error: BaseException) -> str | None:
     """What to tell the user, or None if the error is a defect of ours, whose traceback is worth having."""
     from ....real.service.client import RefusedError  # noqa: PLC0415  # commands that need no network do not load it
-    from ....real.service.life import ServiceError  # noqa: PLC0415
+    from ....real.service.lifecycle import ServiceError  # noqa: PLC0415
     from ...wal import WalCorruptionError  # noqa: PLC0415
     from ..store import StoreCorruptionError  # noqa: PLC0415
 

@@ -7,7 +7,7 @@ from argparse import Namespace
 from errno import EACCES, EADDRINUSE
 from secrets import randbelow
 
-from ....real.service.proof import new_secret, public_key
+from ....real.service.auth import new_secret, public_key
 from ....real.service.protocol import Address
 from ..keys import KeyRing
 from .errors import BadInputError

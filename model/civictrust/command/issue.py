@@ -8,8 +8,8 @@ import sys
 from argparse import Namespace
 from pathlib import Path
 
+from ....real.service.auth import new_secret
 from ....real.service.clock import now
-from ....real.service.proof import new_secret
 from ..document import MAX_TEXT, canonical_text
 from .arguments import GOOD
 from .cluster import Client

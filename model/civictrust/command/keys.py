@@ -10,8 +10,8 @@ from argparse import Namespace
 from collections.abc import Sequence
 
 from ....properties.history import Value
+from ....real.service.auth import new_secret
 from ....real.service.clock import now, parse_moment, written
-from ....real.service.proof import new_secret
 from ..health import MAX_SKEW
 from ..ledger import KeyUse
 from .arguments import GOOD

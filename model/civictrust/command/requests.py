@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ....properties.history import Value
-from ....real.service.door import Permission
+from ....real.service.listener import Permission
 from ...raft import RaftMessage, decode_message, encode_message
 
 __all__ = ["Dialect", "Rules"]

@@ -15,9 +15,9 @@ from ....real.service import background
 from ....real.service.client import Connection, NoAnswerError, UnreachableError
 from ....real.service.disk import ServiceDisk
 from ....real.service.host import Identity, ServiceHost
-from ....real.service.journal import Journal
-from ....real.service.life import live, locked
-from ....real.service.links import Cluster
+from ....real.service.lifecycle import live, locked
+from ....real.service.peers import Cluster
+from ....real.service.status_log import Journal
 from ....sim.host import Host, Program
 from ...transparency import transparency_log
 from ...wal.ordinary import make_directory

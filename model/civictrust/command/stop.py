@@ -6,7 +6,7 @@ from argparse import Namespace
 from pathlib import Path
 
 from ....real.service import background
-from ....real.service.life import ServiceError
+from ....real.service.lifecycle import ServiceError
 from .arguments import GOOD
 from .errors import BadInputError, UnhealthyError
 from .installation import LOCK, NODE, Node, read

@@ -18,9 +18,9 @@ from ..properties.linearizability.direct_orders import Expired, never
 from ..properties.linearizability.linearizations import Order, Part
 from ..properties.specification import State
 from ..properties.verdict import Status
+from .formatting import call_text, clean, result_text
 from .incidents import bands_of
 from .lanes import MANY, lanes_of
-from .wording import call_text, clean, result_text
 
 __all__ = ["Bars", "Drawn", "bars"]
 

@@ -17,10 +17,10 @@ import msgspec
 import trio
 
 from ...properties.history import Value
-from .journal import Journal
-from .links import Cluster
-from .proof import CHECKSUM_SIZE, Checksums, greeting_of, is_signed_by, member_proof
+from .auth import CHECKSUM_SIZE, Checksums, greeting_of, is_signed_by, member_proof
+from .peers import Cluster
 from .protocol import ANSWERED, REFUSED, Answer, Ask, Greeting, Introduction
+from .status_log import Journal
 from .wire import LONGEST, REQUEST, Frames, WireError, decode, encode, frame
 
 __all__ = ["Door", "Permission", "Rules"]

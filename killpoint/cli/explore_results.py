@@ -15,7 +15,7 @@ from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results
 from ..properties.verdict import Status
-from ..report.wording import counted
+from ..report.formatting import counted
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .campaign import show_report

@@ -27,7 +27,7 @@ from ..properties.readers.field_names import ASKING
 from ..properties.specification import Specification
 from ..properties.verdict import Status, Verdict
 from .limits import Limits
-from .question import spelled
+from .request import spelled
 
 __all__ = ["advised", "begun", "but", "doubted", "mistyped", "overlooked", "unanswered", "unread"]
 

@@ -20,7 +20,7 @@ from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record
 from ..sim.schedule import Inject
-from .wording import clean, counted
+from .formatting import clean, counted
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
 

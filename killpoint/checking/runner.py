@@ -34,14 +34,14 @@ from ..properties.specification import Specification, SpecificationError, Unknow
 from ..properties.verdict import Status, Verdict
 from ..properties.workloads import ByKey, Workload, composed
 from ..recorder import Recorder
-from .advice import advised, begun, but, doubted, mistyped, overlooked, unanswered, unread
 from .catalog import ASKING, LOCKING, MODELS, UnknownModelError, fitting, functions_known, none_fits, slips
-from .earliest import at_first
+from .first_violation import at_first
+from .hints import advised, begun, but, doubted, mistyped, overlooked, unanswered, unread
 from .limits import Limits
-from .own import is_reference
-from .question import Question
-from .spellings import SETTING, asked_by_key, drained, grown, in_small_letters, keyless, named, paired, translated, unlabelled, unversioned
-from .tested import tested, too_short
+from .normalize import SETTING, asked_by_key, drained, grown, in_small_letters, keyless, named, paired, translated, unlabelled, unversioned
+from .request import Question
+from .user_models import is_reference
+from .vacuity import tested, too_short
 
 __all__ = ["Examined", "as_meant", "check", "examine"]
 

@@ -13,7 +13,7 @@ import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
 from ..sim.trace import TraceEvent
-from .line import Happening, Key
+from .control_channel import Happening, Key
 
 __all__ = ["Diary"]
 

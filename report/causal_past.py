@@ -31,8 +31,8 @@ from dataclasses import dataclass
 
 from ..sim.record import Record
 from ..sim.trace import TraceEvent
+from .formatting import event_text, instant, value_text
 from .messages import Arrow, arrows
-from .wording import event_text, instant, value_text
 
 __all__ = ["fault_events", "past_lines"]
 

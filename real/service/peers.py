@@ -17,9 +17,9 @@ from math import inf
 import msgspec
 import trio
 
-from .journal import Journal
-from .proof import Checksums, member_proof, new_secret
+from .auth import Checksums, member_proof, new_secret
 from .protocol import Address, Greeting, Introduction
+from .status_log import Journal
 from .wire import GREETING, Frames, WireError, frame
 
 __all__ = ["Cluster", "Links"]

@@ -1,7 +1,8 @@
 """Saved schedules that no test replays any more, because a test or a scenario was renamed or removed since.
 
 A test replays the schedules in `.killpoint/` that bear its name or that of its scenario, as `killpoint explore` saves them, and are of
-its scenario and mutant, and those of the corpus that are, whatever their names; see `testing/regressions.py`.  All others it leaves alone
+its scenario and mutant, and those of the corpus that are, whatever their names; see `killpoint/testing/regressions.py`.  All others it
+leaves alone
 without a word, since they may be another test's.  Only who knows all tests can tell that they are nobody's.
 
 Reads nothing but the head of each file as JSON and imports nothing heavy: a session without a test of ours pays a look at a folder.

@@ -30,11 +30,11 @@ from ..properties.history import Operation, Outcome, Value, render
 from ..properties.verdict import Evidence
 from ..sim.record import Record, Strike
 from ..sim.trace import TraceEvent
+from .formatting import call_text, clean, result_text, value_text
 from .hosts import Span, cuts, spans
 from .layout import Layout
 from .messages import Arrow, message_types
 from .text import action_text, strike_text
-from .wording import call_text, clean, result_text, value_text
 
 __all__ = ["Item", "Table", "evidence_items", "table"]
 

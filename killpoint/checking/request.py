@@ -17,7 +17,7 @@ from ..properties.models.user_model import guarded
 from ..properties.specification import Specification
 from ..properties.workloads import Workload
 from .catalog import CHECKERS, CONSISTENCY, MODELS, TRANSACTIONS, Configurable, UnknownModelError, models, options_of
-from .own import is_reference, own_model
+from .user_models import is_reference, own_model
 
 __all__ = ["Question", "spelled"]
 
