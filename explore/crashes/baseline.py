@@ -1,6 +1,6 @@
 """The run that all crashes have in common, which stops at every boundary and asks what to do there.
 
-What a crash changes is what the same crash changes as an action of a schedule: `tests/crashes` compares the digests.
+What a crash changes is what the same crash changes as an action of a schedule: `tests/explore/crashes` compares the digests.
 """
 
 from __future__ import annotations

@@ -28,7 +28,8 @@ forgotten: in an order of all operations those on some values are an order of th
 search fails or takes long, what it was waiting for is looked at together with each other value.  (Alone they were looked at before:
 `repeated_values.py`.)
 
-Cost: O(n log n) with few clients.  The algorithm is ours; `tests/properties/test_monitors_pairs.py` holds it against the search.
+Cost: O(n log n) with few clients.  The algorithm is ours; `tests/properties/linearizability/test_queue_matching.py` holds it against the
+search.
 """
 
 from __future__ import annotations

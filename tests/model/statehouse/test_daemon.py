@@ -17,7 +17,7 @@ from daemons import DEADLINE, Daemon, daemon
 from killpoint.model.statehouse.client import Statehouse
 from killpoint.model.statehouse.daemon import main
 
-ROOT = Path(__file__).resolve().parent.parent.parent
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def write(address: str, number: int) -> int:

@@ -14,7 +14,7 @@ from killpoint.sim.scenario import Scenario
 Written = Callable[[str, str], type[Scenario]]
 """Writes a text to a file of this name, and finds the scenario in it."""
 
-GUIDE = (Path(__file__).parents[2] / "docs" / "guide.md").read_text(encoding="utf-8")
+GUIDE = (Path(__file__).parents[3] / "docs" / "guide.md").read_text(encoding="utf-8")
 
 
 def _block(first: str) -> str:

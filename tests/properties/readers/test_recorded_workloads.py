@@ -10,7 +10,7 @@ from killpoint import Recorder
 from killpoint.checking import CHECKERS, ReadError, UnknownModelError, check, models
 from killpoint.properties import Status
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 Row = tuple[int, str, str, str]
 

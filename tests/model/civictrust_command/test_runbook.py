@@ -27,7 +27,7 @@ from killpoint.model.civictrust.keys import KeyRing
 from killpoint.model.civictrust.store import ContentStore
 from killpoint.real.disk import RealDisk
 
-RUNBOOK = Path(__file__).parents[2] / "docs" / "recovery-runbook.txt"
+RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE")
 PAGE = 66
 """Lines of a printed page."""

@@ -12,7 +12,7 @@ from killpoint.explore.crashes.points import KILL, Outcome
 from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[3] / "docs"
 PAGE = (DOCS / "protocols.md").read_text(encoding="utf-8")
 ROW = re.compile(r"^\| \[(\w+)\.py\]\(protocols/\1\.py\) \| [^|]+" + r"\| \**(passes|fails)\** " * 3 + r"\|$", re.MULTILINE)
 TABLE = {name: dict(zip((KILL, "posix", "ext4"), results, strict=True)) for name, *results in ROW.findall(PAGE)}

@@ -20,7 +20,7 @@ RESULTS = {
     "RestoreValidator": RestoreResult,
 }
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def blocks(page: str, language: str) -> list[str]:

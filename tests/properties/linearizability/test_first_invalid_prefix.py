@@ -6,7 +6,7 @@ from functools import partial
 import msgspec
 import pytest
 from effort import effort
-from test_monitors_agree import made, shown
+from test_specialized_agree import made, shown
 from unambiguous import KINDS
 
 from killpoint.checking.first_violation import at_first
