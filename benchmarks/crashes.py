@@ -18,7 +18,7 @@ from killpoint.explore.crashes.points import Outcome
 from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 from killpoint.properties.history import Value
-from killpoint.sim.watchdog import watchdog
+from killpoint.sim.runtime.watchdog import watchdog
 
 SYSTEMS = ("civictrust", "statehouse", "shardex")
 ASKED_FOR = 60.0

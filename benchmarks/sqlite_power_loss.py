@@ -26,8 +26,8 @@ from rich.table import Table
 
 from killpoint import Host, sqlite
 from killpoint.properties._support.atomic_write import write_whole
-from killpoint.sim.aim import Armed
 from killpoint.sim.faults import Kill, PowerLoss
+from killpoint.sim.targeting import Armed
 from killpoint.sim.world import World
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "sqlite.md"

@@ -9,13 +9,13 @@ from contextlib import suppress
 
 import msgspec
 
-from ..sim.asked import Sendings
-from ..sim.authors import AuthorError
-from ..sim.debugging import ignoring_breakpoints
+from ..sim.call_targets import Sendings
 from ..sim.record import Record
+from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Call
 from ..sim.session import run
+from ..sim.user_errors import AuthorError
 
 __all__ = ["retold"]
 

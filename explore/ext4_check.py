@@ -14,15 +14,15 @@ import msgspec
 from ..properties.history import Incident
 from ..properties.verdict import Status
 from ..report.formatting import clean, counted
-from ..sim.authors import AuthorError
-from ..sim.debugging import ignoring_breakpoints
-from ..sim.disk_states import crash_states
+from ..sim.disk.states import crash_states
 from ..sim.faults import DiskLoss, DiskSwap
 from ..sim.fs.models import EXT4
 from ..sim.record import Record
+from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session
+from ..sim.user_errors import AuthorError
 from .crashes.reasons import same_reason
 
 if TYPE_CHECKING:

@@ -20,14 +20,14 @@ from typing import Any, NamedTuple
 from .moment import short_path
 from .report.formatting import clean, event_text, instant
 from .report.spacetime_data import evidence_items
-from .sim.debugging import call_as_debugger
 from .sim.frames import is_program
-from .sim.interpose import running
+from .sim.interpose import current as running
 from .sim.machine import Machine
 from .sim.record import Record
 from .sim.rerun import Observer, rerun
+from .sim.runtime.debugging import call_as_debugger
+from .sim.runtime.stacks import Stack, exception_stack, running_stack, task_stacks
 from .sim.scenario import Scenario
-from .sim.stacks import Stack, exception_stack, running_stack, task_stacks
 from .sim.trace import TraceEvent
 from .sim.world import World
 

@@ -16,9 +16,9 @@ from .moment import TaskState, capture_task
 from .report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
 from .report.formatting import clean, counted, event_text, instant
 from .report.verdicts import columns, indented
-from .sim.debugging import ignoring_breakpoints
 from .sim.rerun import Observer, rerun
-from .sim.stacks import running_stack
+from .sim.runtime.debugging import ignoring_breakpoints
+from .sim.runtime.stacks import running_stack
 from .sim.trace import TraceEvent
 from .sim.world import World
 

@@ -19,7 +19,7 @@ from .report.formatting import clean, instant
 from .sim.disk import DiskImage
 from .sim.frames import is_program
 from .sim.machine import Machine
-from .sim.stacks import Entry, Stack, task_stacks
+from .sim.runtime.stacks import Entry, Stack, task_stacks
 from .sim.world import World
 
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]

@@ -30,8 +30,8 @@ from .report.spacetime import spacetime_fragment, spacetime_html
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .sim import codec
 from .sim.codec import Failure, Filed
-from .sim.debugging import ignoring_breakpoints
 from .sim.record import Record
+from .sim.runtime.debugging import ignoring_breakpoints
 from .sim.scenario import Scenario
 from .sim.schedule import Schedule
 from .sim.session import Session, run

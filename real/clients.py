@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
-from ..sim.calling import carry_out
+from ..sim.operations import carry_out
 from ..sim.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call

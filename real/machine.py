@@ -21,9 +21,9 @@ import trio
 
 from ..explore.determinism.confirm import fresh_environment
 from ..properties.history import Value
-from ..sim.aim import Armed
-from ..sim.disk_trouble import DiskTroubles
+from ..sim.disk.errors import DiskTroubles
 from ..sim.memory import MemoryLimits
+from ..sim.targeting import Armed
 from .clock import MachineClock
 from .control_channel import Crossing, Happening
 from .control_messages import Armed as ArmedBoundaries

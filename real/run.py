@@ -22,16 +22,16 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History
 from ..properties.invariants.safety import NoCrash
 from ..sim import codec
-from ..sim.aim import Armed
-from ..sim.asked import asked
+from ..sim.call_targets import asked
 from ..sim.fault import ANY
+from ..sim.injection import lasting
 from ..sim.membership import SPARE
 from ..sim.monitoring import judged
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import Call, Inject, Schedule
 from ..sim.session import LINGER
-from ..sim.striking import lasting
+from ..sim.targeting import Armed
 from ..sim.validation import validated
 from .clients import Desk, OwnLine
 from .control_messages import Setup

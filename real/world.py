@@ -16,9 +16,9 @@ import trio
 from ..properties.history import Value
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.fault_ends import FaultEnds
+from ..sim.injection import end as end_fault
+from ..sim.injection import outcome, strike
 from ..sim.membership import REMOVED, SPARE, Membership
-from ..sim.striking import end as end_fault
-from ..sim.striking import outcome, strike
 from .control_channel import Crossing, Happening
 from .event_log import Diary
 from .machine import RealMachine

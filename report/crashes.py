@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ..sim.disk_states import COUNTLESS
+from ..sim.disk.states import COUNTLESS
 from .formatting import clean, counted
 from .verdicts import columns
 

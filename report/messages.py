@@ -21,7 +21,7 @@ from statistics import median
 import msgspec
 
 from ..properties.history import Value
-from ..sim.network import LATENCY
+from ..sim.net.network import LATENCY
 from ..sim.trace import TraceEvent
 from .formatting import NAMELESS, duration, message_name, value_text
 from .hosts import TERMS

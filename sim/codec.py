@@ -35,7 +35,7 @@ from ..properties.history import Value
 from .fault import Fault
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
-from .vocabulary import strangers
+from .schedule_validation import strangers
 
 if TYPE_CHECKING:
     from .scenario import Scenario

@@ -4,7 +4,8 @@ A fault names the real event it models, has a `duration` (seconds) after which i
 action, and does nothing, rather than fail, when it does not apply: killing a dead host is not an error.  So every subset of a
 schedule's actions is a valid schedule, which is what shrinking needs.
 
-The kinds that every scenario can use are in `faults.py`; a scenario may bring its own by subclassing `Fault` (the kind's name in
+The kinds that every scenario can use are in `sim/faults/__init__.py`; a scenario may bring its own by subclassing `Fault` (the kind's name
+in
 files and reports is the class name in kebab case).
 """
 
@@ -18,7 +19,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
-from .authors import AuthorError
+from .user_errors import AuthorError
 
 if TYPE_CHECKING:
     from .mix import Cast, FaultMix

@@ -1,7 +1,7 @@
 """Which stack frames belong to a program, and not to what runs it.
 
 Sentences about programs (where one crashed, where one spins) name the line of the program: `host.send` to an unknown name fails
-in `network.py`, but its author wants to read where he called it.
+in `sim/net/network.py`, but its author wants to read where he called it.
 """
 
 from __future__ import annotations

@@ -29,20 +29,20 @@ from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, c
 from ..properties.history import Value
 from .clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
-from .disk_trouble import DiskTroubles
+from .disk.errors import DiskTroubles
 from .entropy import Entropy
 from .kernel.stack import Stack
 from .memory import MemoryLimits
 from .noise import keyed_integer
-from .trio_driver import Engine, HostClock
-from .trio_parts import ENDLESS, Awaited, Given, Parking
-from .trio_sockets import hooks
+from .runtime.trio_driver import Engine, HostClock
+from .runtime.trio_parts import ENDLESS, Awaited, Given, Parking
+from .runtime.trio_sockets import hooks
 
 if TYPE_CHECKING:
-    from .aim import Armed
     from .fs.process import HostFiles
     from .interpose.host_signals import Signals
     from .interpose.logs import Loggers
+    from .targeting import Armed
     from .world import World
 
 __all__ = ["Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
-from .aim import Aim, Target
+from .targeting import Aim, Target
 
 if TYPE_CHECKING:
     from .scenario import Scenario

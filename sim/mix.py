@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
 
-from .authors import at, told
 from .fault import Fault, FaultError
 from .frames import defined_at
+from .user_errors import at, told
 
 __all__ = ["AT_ONCE", "Cast", "Draw", "FaultMix", "downtime_of", "drawn", "duration_of", "target_of"]
 

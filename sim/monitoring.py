@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from ..properties._support.interruption import Interrupted, Judgement
 from ..properties.history import Complete, Event, Incident, Invoke, render
 from ..properties.verdict import Monitor, Periodic, Property, Status, Verdict
-from .authors import AuthorError, at, told
 from .frames import defined_at
+from .user_errors import AuthorError, at, told
 
 __all__ = ["PropertyError", "Undecided", "checked", "finished", "interrupted", "judged", "misjudged", "started"]
 

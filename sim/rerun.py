@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from .debugging import call_as_debugger
 from .record import Record
+from .runtime.debugging import call_as_debugger
 from .scenario import Scenario
 from .schedule import Schedule
 from .session import Session

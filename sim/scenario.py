@@ -37,12 +37,12 @@ import msgspec
 
 from ..properties.history import Value
 from ..properties.verdict import Property
-from .authors import at
 from .frames import defined_at
 from .fs.models import POSIX
 from .machine import SimHost
 from .mix import Cast, FaultMix
 from .noise import keyed_integer
+from .user_errors import at
 
 if TYPE_CHECKING:
     from .world import World
@@ -167,7 +167,7 @@ class Scenario:
 
     `hosts`: programs by host name.  `spares`: likewise, of hosts that do not run until a fault adds them.  `versions`: by name, other
     programs for these hosts, for rolling restarts.  `clients`: how many client hosts (c1, c2, ...).  `outsiders`: hosts that are neither.
-    `faults`: a mix, see `faults.py`.  `properties`: what must hold.  `liveness`: what must hold besides, in quorum-safe runs.
+    `faults`: a mix, see `sim/faults/__init__.py`.  `properties`: what must hold.  `liveness`: what must hold besides, in quorum-safe runs.
     `roles`: roles that hosts observe and faults may aim at.  `phases`: likewise phases, in which faults may strike.  `keys`: keys
     that can be stolen.  `killpoints`: kill points that actions may wait for (if there are none, those that are seen).
     `tolerates`: how many system hosts may be impaired at once (default: a minority).  `survives_outages`: whether it works again after more

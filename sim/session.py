@@ -20,24 +20,24 @@ from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 from ..properties.history import INFO, Complete, History, Invoke, Outcome, Value
 from ..properties.invariants.safety import NoCrash
 from ..properties.verdict import Property
-from .aim import Armed
-from .asked import asked
 from .budget import impaired
-from .calling import carry_out
+from .call_targets import asked
 from .clock import UPTIME
 from .fault import ANY
 from .frames import defined_at
 from .fs.models import LEGACY, MODELS
+from .injection import lasting, outcome, strike
 from .machine import Machine
 from .monitoring import finished, interrupted, judged, started
 from .noise import NoiseSource
+from .operations import carry_out
 from .payload import encode_recorded, unshared
 from .record import ENDED, Record, Statistics, Strike
+from .runtime.trio_parts import Given, Parking, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
-from .striking import lasting, outcome, strike
+from .targeting import Armed
 from .trace import TraceEvent
-from .trio_parts import Given, Parking, TimeLimit
 from .validation import validated
 from .world import World
 

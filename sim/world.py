@@ -31,26 +31,26 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from ..properties.history import Value
-from .burial import bury, collect, open_worlds
-from .chronicle import Chronicle
 from .clock import UPTIME
+from .cpu import stand_still
 from .digest import BLOCK
-from .drive import Drive
+from .event_log import Chronicle
 from .fault_ends import FaultEnds
-from .finalizers import Estate
 from .fs.models import POSIX
+from .injection import end as end_fault
 from .interpose.host_signals import HostInterrupt
 from .machine import Delivery, Machine
 from .membership import REMOVED, SPARE, Membership
-from .network import ARRIVAL, Network
+from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
-from .pace import stand_still
 from .payload import encode
+from .runtime.activation import Drive
+from .runtime.finalizers import Estate
+from .runtime.task_order import arrange
+from .runtime.teardown import bury, collect, open_worlds
+from .runtime.trio_driver import Engine, LivelockError, TaskTrap
+from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
-from .striking import end as end_fault
-from .task_order import arrange
-from .trio_driver import Engine, LivelockError, TaskTrap
-from .watchdog import NeverYieldsError, watchdog
 
 if TYPE_CHECKING:
     from .fault import Fault

@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from types import FrameType
 
 from ...properties._support.interruption import Interrupted, Judgement, watching
-from ...sim.chronicle import Chronicle
+from ...sim.event_log import Chronicle
 from .sampling_timer import TICK
 
 __all__ = ["BRIEF", "LONGEST", "Patience", "listening", "longest", "seconds_in"]

@@ -29,7 +29,7 @@ def ticking(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
         yield
         return
 
-    from ...sim.interpose import running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
+    from ...sim.interpose import current as running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
     from ...sim.interpose.tracing import callback_depth  # noqa: PLC0415
 
     depth = callback_depth()

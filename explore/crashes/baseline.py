@@ -13,13 +13,13 @@ import msgspec
 
 from ...properties.history import History
 from ...properties.verdict import Status
-from ...sim.aim import UNSYNCED
-from ...sim.interpose import running
+from ...sim.interpose import current as running
 from ...sim.monitoring import judged
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import LINGER, Session
+from ...sim.targeting import UNSYNCED
 from .points import Crash, Point, injected
 
 if TYPE_CHECKING:

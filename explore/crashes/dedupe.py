@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from ...sim.disk_contents import Contents
+from ...sim.disk.digest import Contents
 from .points import KILL
 
 if TYPE_CHECKING:

@@ -21,7 +21,7 @@ from types import FrameType
 from typing import NoReturn
 
 from ...sim import sqlite
-from ...sim.authors import told
+from ...sim.user_errors import told
 
 __all__ = ["Branches", "ChildError", "ForkError", "isolated", "possible", "within_sqlite"]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 
-from ...sim.interpose import running
+from ...sim.interpose import current as running
 from ..campaign.sources import is_user_module
 
 __all__ = ["script_imports"]

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ...report.crashes import Coverage
-from ...sim.disk_states import COUNTLESS
+from ...sim.disk.states import COUNTLESS
 from ...sim.record import Record
 from ..campaign.sources import Source
 from .dedupe import Remains, Sampling
 from .points import KILL, KINDS, POWER_LOSS, Crash, Outcome, Point
 
 if TYPE_CHECKING:
-    from ...sim.disk_contents import Contents
+    from ...sim.disk.digest import Contents
     from ...sim.machine import Machine
 
 __all__ = ["Choice", "Crossed", "LazyPlan", "Plan", "Step"]

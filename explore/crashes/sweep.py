@@ -20,13 +20,13 @@ import msgspec
 
 from ...properties._support.gc_control import settled
 from ...properties.verdict import Status
-from ...sim.authors import AuthorError, told
-from ...sim.interpose.switch import rebind_imported_names
+from ...sim.interpose.patching import rebind_imported_names
 from ...sim.record import Record
+from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import run
-from ...sim.watchdog import watchdog
+from ...sim.user_errors import AuthorError, told
 from ..campaign.sources import LoadedSources
 from .baseline import Trunk
 from .fork import Branches, ChildError, ForkError, isolated, possible

@@ -12,10 +12,10 @@ import msgspec
 from ...properties.history import Value
 from ...properties.verdict import Status
 from ...report.crashes import Coverage
-from ...sim.authors import AuthorError, told
+from ...sim.runtime.watchdog import watchdog
 from ...sim.schedule import Schedule
 from ...sim.session import run
-from ...sim.watchdog import watchdog
+from ...sim.user_errors import AuthorError, told
 from ..campaign.sources import LoadedSources, Source
 from ..catalog import find_scenario
 from ..finding import encode_run

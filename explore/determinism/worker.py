@@ -22,7 +22,7 @@ from typing import TextIO
 import msgspec
 
 from ...sim.frames import is_program
-from ...sim.interpose.switch import rebind_imported_names
+from ...sim.interpose.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.session import run
 from ...sim.trace import TraceEvent

@@ -11,10 +11,10 @@ from dataclasses import replace
 from ...properties.invariants.safety import NoCrash
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
-from ...sim.authors import told
 from ...sim.monitoring import PropertyError, judged
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.user_errors import told
 
 __all__ = ["verdicts_of"]
 

@@ -8,11 +8,11 @@ import msgspec
 
 from ...properties.verdict import Status
 from ...report.drill import DrillReport
-from ...sim.authors import told
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session
+from ...sim.user_errors import told
 from .drill import Drill
 from .evaluate import judged
 

@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from ...properties.history import Incident
 from ...report.crash_report import CrashReport, CrashSite, Suggestion
 from ...report.formatting import counted
-from ...sim.authors import AuthorError
-from ...sim.debugging import ignoring_breakpoints
 from ...sim.fs.nodes import Node
 from ...sim.record import Record
 from ...sim.rerun import rerun
+from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
+from ...sim.user_errors import AuthorError
 from .files import compare
 from .observer import CrashObserver, ObservedCrash, Operation
 from .partial import partial_updates

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...report.crash_report import DiskCall, Source
-from ...sim.debugging import call_as_debugger
 from ...sim.disk import DiskImage
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.fs.journal import Change
@@ -20,6 +19,7 @@ from ...sim.fs.power_loss import Pending
 from ...sim.fs.process import HostFiles
 from ...sim.machine import SimDisk
 from ...sim.rerun import Observer
+from ...sim.runtime.debugging import call_as_debugger
 from ...sim.trace import TraceEvent
 from .files import Entry, snapshot
 from .sources import calling_frames, current_source

@@ -17,8 +17,8 @@ import trio
 from ...report.crash_report import Source
 from ...sim.frames import is_program
 from ...sim.interpose import threads
-from ...sim.stacks import running_stack
-from ...sim.trio_driver import Engine
+from ...sim.runtime.stacks import running_stack
+from ...sim.runtime.trio_driver import Engine
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from itertools import chain, islice
 from typing import Any, TypeAlias
 
-from ...sim.authors import AuthorError, at, told
 from ...sim.fault import Fault
 from ...sim.frames import defined_at
 from ...sim.scenario import ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ...sim.vocabulary import strangers
+from ...sim.schedule_validation import strangers
+from ...sim.user_errors import AuthorError, at, told
 from .context import MAX_ACTIONS, Context, NotApplicableError
 
 __all__ = [

@@ -14,10 +14,10 @@ from random import Random
 import msgspec
 
 from ...sim.fault import Fault
+from ...sim.faults.packet import Delay
+from ...sim.faults.partition import Partition
 from ...sim.mix import AT_ONCE, drawn
-from ...sim.network import LATENCY
-from ...sim.packets import Delay
-from ...sim.partition_faults import Partition
+from ...sim.net.network import LATENCY
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import built_in

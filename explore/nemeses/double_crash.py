@@ -15,10 +15,10 @@ from random import Random
 
 import msgspec
 
-from ...sim.aim import UNSYNCED
 from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE, drawn
 from ...sim.schedule import Action, Boundary, Call, Inject
+from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context

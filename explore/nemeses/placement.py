@@ -6,11 +6,11 @@ from random import Random
 
 import msgspec
 
-from ...sim.aim import UNSYNCED
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Pause, PowerLoss
 from ...sim.mix import Cast
 from ...sim.schedule import Boundary, Inject
+from ...sim.targeting import UNSYNCED
 from ..calibration import choose
 from .swarm import Swarm
 

@@ -24,14 +24,14 @@ from random import Random
 
 import msgspec
 
-from ...sim.disk_faults import SlowDisk
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Kill, Pause
+from ...sim.faults.disk import SlowDisk
+from ...sim.faults.packet import Delay, Duplicate, Loss, Reorder
+from ...sim.faults.partition import Partition
 from ...sim.mix import AT_ONCE, drawn
-from ...sim.network import LATENCY
+from ...sim.net.network import LATENCY
 from ...sim.noise import keyed_integer
-from ...sim.packets import Delay, Duplicate, Loss, Reorder
-from ...sim.partition_faults import Partition
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule
 from ..calibration import Crossing

@@ -15,12 +15,12 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.aim import UNSYNCED
 from ...sim.fault import ANY
 from ...sim.mix import drawn
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
 from ..generate import fault_mix
 from .denoise import quiet

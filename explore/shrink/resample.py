@@ -27,7 +27,6 @@ from random import Random
 
 import msgspec
 
-from ...sim.aim import UNSYNCED
 from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE, drawn
@@ -35,6 +34,7 @@ from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ...sim.targeting import UNSYNCED
 from ..calibration import Crossing
 from .simplify import moved, time_of, without_repeats
 

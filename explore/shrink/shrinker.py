@@ -47,13 +47,13 @@ from itertools import islice
 import msgspec
 
 from ...properties._support.gc_control import settled
-from ...sim.aim import UNSYNCED
-from ...sim.disk_faults import Scar
 from ...sim.faults import Kill, PowerLoss
+from ...sim.faults.disk import Scar
 from ...sim.record import Record, Strike
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import LINGER, Session, run
+from ...sim.targeting import UNSYNCED
 from ...sim.trace import TraceEvent
 from ..calibration import Crossing, crossed
 from ..generate import fault_mix

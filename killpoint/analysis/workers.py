@@ -23,9 +23,9 @@ from ..explore.campaign.check_timeout import Patience, listening, longest
 from ..explore.campaign.sampling_timer import ticking
 from ..properties._support.gc_control import settled
 from ..properties._support.interruption import watching
-from ..sim.authors import AuthorError
-from ..sim.interpose.switch import rebind_imported_names
+from ..sim.interpose.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
+from ..sim.user_errors import AuthorError
 from .plan import Plan, Rows
 
 __all__ = ["WorkerError", "can_fork", "execute", "interruptible"]

@@ -30,10 +30,10 @@ from ..properties._support.atomic_write import write_whole
 from ..properties.verdict import Status
 from ..report.crashes import Coverage, coverage_text, crash_table
 from ..report.formatting import clean, counted
-from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
+from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import Pulse, as_plain, print_json, progress_bar, show
 from .explore import refuse_unwritable_folder

@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from ..diff import Difference
 from ..run import Run, load
-from ..sim.debugging import ignoring_breakpoints
+from ..sim.runtime.debugging import ignoring_breakpoints
 from .arguments import UsageError
 from .console import as_plain, print_json, show
 from .replay import asks_for_variant, load_variant

@@ -18,7 +18,7 @@ _ERRORS = {
     "properties.specification": ("SpecificationError",),
     "properties.writers": ("ExportError",),
     "real.run": ("FolderError",),
-    "sim.authors": ("AuthorError",),
+    "sim.user_errors": ("AuthorError",),
     "sim.codec": ("ScheduleError",),
     "sim.platform": ("UnsupportedPlatformError",),
     "sim.scenario": ("ScenarioError",),

@@ -31,9 +31,9 @@ from ..properties.verdict import Status
 from ..report.formatting import counted
 from ..report.stats import Tally, as_json
 from ..report.summary import summary_table
-from ..sim.authors import AuthorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .console import Pulse, as_plain, code_of, print_json, progress_bar, result_console, show, tell
 from .explore_results import campaign_of, gather, pool_for

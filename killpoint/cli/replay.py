@@ -13,7 +13,7 @@ from ..report.crash_report import crash_report_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..run import Run, end_of, parse_time, read, reference_from
-from ..sim.debugging import DebuggerQuit, ignoring_breakpoints
+from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
 from .console import as_plain, code_of, print_json, refuse_unwritable, show

@@ -21,7 +21,7 @@ from ..report.stats import as_json
 from ..report.text import failing_lines, run_lines, verdict_lines
 from ..run import reference_from, scenario_of
 from ..sim import codec
-from ..sim.asked import Sendings
+from ..sim.call_targets import Sendings
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule

@@ -13,7 +13,7 @@ from ..explore.catalog import find_space
 from ..explore.states import StateError, StateSpace, Visited, visit
 from ..properties.verdict import Status
 from ..report.formatting import counted
-from ..sim.authors import AuthorError, told
+from ..sim.user_errors import AuthorError, told
 from .arguments import INTERRUPTED, UsageError
 from .console import Pulse, code_of, print_json, progress_bar, show
 from .interrupt import Interruptible

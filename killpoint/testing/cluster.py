@@ -23,15 +23,15 @@ from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.text import failing_lines, run_lines, strike_text
 from ..run import Run
-from ..sim.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.fs.models import MODELS
 from ..sim.record import Record, Strike
+from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ..sim.schedule_validation import strangers
 from ..sim.session import LINGER, Session, run
-from ..sim.vocabulary import strangers
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .scripts import is_final_attempt, save_script, script_path
 

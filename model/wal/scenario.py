@@ -7,8 +7,8 @@ from random import Random
 from typing import ClassVar
 
 from ...sim.disk import DiskImage
-from ...sim.disk_faults import Scar
 from ...sim.fault import Fault
+from ...sim.faults.disk import Scar
 from ...sim.mix import Cast, FaultMix, target_of
 
 __all__ = ["MissingFile", "missing_files"]

@@ -16,9 +16,9 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-from .. import debugging
 from ..frames import is_program
-from . import running
+from ..runtime import debugging
+from . import current as running
 from .files import FIRST_DESCRIPTOR, is_code
 
 if TYPE_CHECKING:

@@ -16,7 +16,8 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
 from zlib import crc32
 
-from . import running, threads
+from . import current as running
+from . import threads
 
 if TYPE_CHECKING:
     from ..machine import Machine

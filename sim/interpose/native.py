@@ -16,7 +16,7 @@ import ctypes
 from collections.abc import Callable
 from typing import Any
 
-from . import running
+from . import current as running
 
 __all__ = ["Native"]
 

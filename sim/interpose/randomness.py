@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from . import running
+from . import current as running
 from .native import Native
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from functools import wraps
 from types import FrameType
 from typing import Any
 
-from . import running
+from . import current as running
 
 __all__ = ["Handlers"]
 

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING, Any
 import outcome
 import trio
 
-from ..watchdog import NeverYieldsError, break_off_in, watchdog
-from . import running
+from ..runtime.watchdog import NeverYieldsError, break_off_in, watchdog
+from . import current as running
 from .tracing import Probe
 
 if TYPE_CHECKING:

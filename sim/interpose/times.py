@@ -19,7 +19,8 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from . import running, threads
+from . import current as running
+from . import threads
 from .native import Native
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """A socket of a simulated host, with the interface of `socket.socket`.
 
-It never blocks: what would wait raises BlockingIOError, and trio waits (see `sim/trio_sockets.py`).  Code that wants to block in a
+It never blocks: what would wait raises BlockingIOError, and trio waits (see `sim/runtime/trio_sockets.py`).  Code that wants to block in a
 socket call would stop the whole simulation, so that is an error which says so; in a thread of the host it can wait, and others go on.
 """
 
@@ -32,7 +32,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias
 
 from trio.lowlevel import cancel_shielded_checkpoint, checkpoint
 
-from ..interpose import running, threads
+from ..interpose import current as running
+from ..interpose import threads
 from .address import ANYWHERE, Endpoint, parse, shown
 from .options import POLLRDHUP, Options
 from .ports import conflict, covers

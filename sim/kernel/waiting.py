@@ -11,7 +11,7 @@ import trio
 from outcome import Error
 from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
-from ..trio_parts import Given, Parking
+from ..runtime.trio_parts import Given, Parking
 
 if TYPE_CHECKING:
     from ..machine import Machine

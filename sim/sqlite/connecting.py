@@ -7,7 +7,7 @@ from typing import Any
 import apsw
 
 from ..fs.process import files_of
-from ..interpose import running
+from ..interpose import current as running
 from .shared_memory import SharedMemory, give
 from .vfs import NAME, full_name, register
 

@@ -18,7 +18,8 @@ import apsw
 from ..disk import SECTOR
 from ..fs.nodes import Directory
 from ..fs.process import files_of
-from ..interpose import running, threads
+from ..interpose import current as running
+from ..interpose import threads
 from ..interpose.files import name_of, temporary_folder
 from ..interpose.posix import remove
 

@@ -16,7 +16,7 @@ from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.scenario import Scenario, ScenarioError
 from killpoint.sim.schedule import Call, Inject
-from killpoint.sim.vocabulary import strangers
+from killpoint.sim.schedule_validation import strangers
 
 MANY = 300
 

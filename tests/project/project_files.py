@@ -36,7 +36,7 @@ def _walk(folder: Path) -> Iterator[Path]:
 
 
 def named(path: Path) -> str:
-    """A file as people call it: `sim/disk.py`."""
+    """A file as people call it: `sim/disk/__init__.py`."""
     return path.relative_to(ROOT).as_posix()
 
 

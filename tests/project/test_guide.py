@@ -20,7 +20,7 @@ from killpoint.properties import Status
 from killpoint.sim import codec
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import PowerLoss
-from killpoint.sim.network import LATENCY
+from killpoint.sim.net.network import LATENCY
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject, Noise

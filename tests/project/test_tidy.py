@@ -179,7 +179,11 @@ def test_imports_inside_the_package_are_relative() -> None:
 def test_private_names_of_trio_are_used_in_few_modules() -> None:
     private = re.compile(r"\btrio\.(?:\w+\.)*_\w+|\bfrom trio\S* import [^\n]*\b_\w+")
     using = {named(path) for path in project_files() if named(path).endswith(".py") and private.search(path.read_text("utf-8"))}
-    assert {name for name in using if not name.startswith("tests/")} == {"sim/trio_driver.py", "sim/trio_parts.py", "sim/trio_sockets.py"}
+    assert {name for name in using if not name.startswith("tests/")} == {
+        "sim/runtime/trio_driver.py",
+        "sim/runtime/trio_parts.py",
+        "sim/runtime/trio_sockets.py",
+    }
 
 
 def test_imports_are_named_from_the_top_folders() -> None:
@@ -226,7 +230,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
-    ("sim/watchdog.py", "threading"): "looks from outside at a host that never yields",
+    ("sim/runtime/watchdog.py", "threading"): "looks from outside at a host that never yields",
     **{
         (f"sim/interpose/{name}.py", module): "gives hosts their own, and nobody else"
         for name, modules in (

@@ -14,9 +14,9 @@ from killpoint.properties.history import Incident, Observe
 from killpoint.properties.verdict import Status
 from killpoint.real.run import FolderError, run_for_real
 from killpoint.sim import codec
-from killpoint.sim.configuration_faults import AddHost, RemoveHost, RollingRestart
-from killpoint.sim.disk_faults import BitRot, DiskFull, TruncatedFile
 from killpoint.sim.faults import ClockJump, ClockSkew, Flap, Kill, Loss, MemoryLimit, Partition, Pause
+from killpoint.sim.faults.disk import BitRot, DiskFull, TruncatedFile
+from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run as run_simulated

@@ -10,8 +10,8 @@ from killpoint.report import text
 from killpoint.report.formatting import call_text, clean, counted, duration, event_text, short, value_text
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import Kill, Partition, PowerLoss
+from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.host import Host
-from killpoint.sim.partition_faults import SHAPES
 from killpoint.sim.record import Record, Statistics, Strike
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 from killpoint.sim.trace import TraceEvent

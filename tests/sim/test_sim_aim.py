@@ -8,12 +8,12 @@ import pytest
 import trio
 
 from killpoint import Client, Host, Scenario, faults, operation
-from killpoint.sim.aim import UNSYNCED
 from killpoint.sim.faults import PowerLoss
 from killpoint.sim.record import Strike
 from killpoint.sim.schedule import Boundary, Inject, Schedule
+from killpoint.sim.schedule_validation import strangers
 from killpoint.sim.session import run
-from killpoint.sim.vocabulary import strangers
+from killpoint.sim.targeting import UNSYNCED
 
 
 async def careful(host: Host) -> None:

@@ -9,8 +9,8 @@ import pytest
 
 from killpoint import Client, Scenario, operation
 from killpoint.properties.history import Incident
-from killpoint.sim.configuration_faults import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.faults import every
+from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.mix import drawn
 from killpoint.sim.noise import keyed_integer
 from killpoint.sim.schedule import Call, Inject, Schedule

@@ -14,9 +14,9 @@ from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.clock import EPOCH
 from killpoint.sim.codec import decode, encode
-from killpoint.sim.corruption import corrupted
 from killpoint.sim.faults import Corrupt, Kill, MisdirectedWrite, Pause, PowerLoss, TruncatedFile
 from killpoint.sim.mix import Cast
+from killpoint.sim.net.corruption import corrupted
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run

@@ -15,10 +15,10 @@ import pytest
 import trio
 
 from killpoint import Call, Scenario, Schedule, operation
-from killpoint.sim.debugging import DebuggerQuit
 from killpoint.sim.interpose.tracing import callback_depth
+from killpoint.sim.runtime.debugging import DebuggerQuit
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.session import run
-from killpoint.sim.watchdog import watchdog
 
 SCHEDULE = Schedule("stops", seed=1, actions=(Call(0.1, "c1", "ping"),))
 

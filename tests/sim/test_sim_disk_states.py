@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from killpoint.sim.disk import BLOCK, SECTOR, DiskImage, Inode
-from killpoint.sim.disk_contents import Contents
-from killpoint.sim.disk_states import COUNTLESS, crash_states, digest_now
+from killpoint.sim.disk.digest import Contents
+from killpoint.sim.disk.states import COUNTLESS, crash_states, digest_now
 from killpoint.sim.fs.nodes import Directory, walk
 
 PATHS = ("a", "b", "sub/c")

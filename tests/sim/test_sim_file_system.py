@@ -14,7 +14,7 @@ import trio
 from sim_worlds import at_boundary, idle, open_world
 
 from killpoint.sim.disk import BLOCK, SECTOR, Inode
-from killpoint.sim.disk_states import crash_states
+from killpoint.sim.disk.states import crash_states
 from killpoint.sim.faults import DiskFull, DiskSwap, FsyncError
 from killpoint.sim.fs.nodes import Symlink, walk
 from killpoint.sim.fs.power_loss import Dropped

@@ -26,7 +26,7 @@ import trio
 from sim_worlds import at_boundary, open_world
 
 from killpoint.sim.clock import EPOCH
-from killpoint.sim.interpose.running import outside
+from killpoint.sim.interpose.current import outside
 from killpoint.sim.world import World
 
 

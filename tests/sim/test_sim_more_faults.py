@@ -14,8 +14,8 @@ from killpoint.sim import faults
 from killpoint.sim.budget import impaired
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.faults import DiskLoss, DiskSwap, Flap, MemoryLimit, OutOfMemory, Partition, SlowCpu, Swizzle
+from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.mix import Cast, FaultMix
-from killpoint.sim.partition_faults import SHAPES
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run

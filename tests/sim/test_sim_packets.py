@@ -12,14 +12,14 @@ from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
-from killpoint.sim.disk_trouble import DiskTrouble, DiskTroubles
+from killpoint.sim.disk.errors import DiskTrouble, DiskTroubles
 from killpoint.sim.faults import Delay, Duplicate, Hold, Loss, Reorder, Throttle
+from killpoint.sim.faults.packet import packets
 from killpoint.sim.mix import Cast
-from killpoint.sim.packets import packets
+from killpoint.sim.net.link_effects import LinkTrouble, Trouble
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run
-from killpoint.sim.trouble import LinkTrouble, Trouble
 
 MIXES = {
     "delay": faults.delays,

@@ -12,7 +12,7 @@ import trio
 from sim_worlds import idle, open_world
 
 from killpoint.sim.faults import Pause
-from killpoint.sim.watchdog import watchdog
+from killpoint.sim.runtime.watchdog import watchdog
 
 
 def crashes(world):

@@ -21,10 +21,10 @@ from sim_worlds import gossip, idle, open_world
 import killpoint.sim.world as world_module
 from killpoint.properties.history import Incident
 from killpoint.properties.verdict import Status
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
-from killpoint.sim.watchdog import watchdog
 
 
 @pytest.fixture
@@ -121,7 +121,7 @@ def test_a_host_that_computes_for_ever_in_a_task_of_trio(impatient):
         while True:
             await trio.lowlevel.checkpoint()
 
-    import killpoint.sim.trio_driver as driver
+    import killpoint.sim.runtime.trio_driver as driver
 
     ticks, driver._MAX_TICKS = driver._MAX_TICKS, 10**9
     try:
@@ -279,7 +279,7 @@ def test_the_time_that_a_property_takes_is_not_the_hosts():
 
 @pytest.mark.parametrize("limit", ["", "soon", "0.5"])
 def test_the_limit_comes_from_the_environment(monkeypatch, limit):
-    from killpoint.sim.watchdog import Watchdog
+    from killpoint.sim.runtime.watchdog import Watchdog
 
     monkeypatch.setenv("KILLPOINT_WATCHDOG", limit)
     assert Watchdog().limit == (0.5 if limit == "0.5" else 10.0)
@@ -331,7 +331,7 @@ def test_control_c_belongs_to_whoever_drives_the_world(where):
 
 BROKEN_OFF = """
 import sys
-from killpoint.sim.watchdog import NeverYieldsError, break_off, watchdog
+from killpoint.sim.runtime.watchdog import NeverYieldsError, break_off, watchdog
 from killpoint.sim.world import World
 
 def spins():

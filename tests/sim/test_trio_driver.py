@@ -14,9 +14,9 @@ import trio
 from trio import _file_io, _path, _socket, _threads, _timeouts
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
-import killpoint.sim.trio_driver as driver
-from killpoint.sim import trio_parts as parts
-from killpoint.sim import trio_sockets as sockets
+import killpoint.sim.runtime.trio_driver as driver
+from killpoint.sim.runtime import trio_parts as parts
+from killpoint.sim.runtime import trio_sockets as sockets
 
 SOURCES = [Path(module.__file__) for module in (driver, parts, sockets)]
 PROJECT = SOURCES[0].resolve().parent.parent

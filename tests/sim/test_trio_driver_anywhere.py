@@ -14,8 +14,8 @@ import trio
 from sim_worlds import gossip, idle, open_world
 from trio._core import _run, _thread_cache
 
-import killpoint.sim.trio_driver as driver
-from killpoint.sim import trio_parts as parts
+import killpoint.sim.runtime.trio_driver as driver
+from killpoint.sim.runtime import trio_parts as parts
 
 
 def digest_of_gossip():

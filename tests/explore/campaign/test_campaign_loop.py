@@ -18,9 +18,9 @@ from killpoint.explore.shrink import Shrinker, Shrunk, shrink
 from killpoint.properties import Event, Evidence, Observe, Status, Verdict
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.schedule import Call, Inject, MessageNoise, Schedule
 from killpoint.sim.session import run
-from killpoint.sim.watchdog import watchdog
 
 
 @cache

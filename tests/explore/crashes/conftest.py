@@ -10,8 +10,8 @@ import pytest
 from crash_runs import Written
 
 from killpoint.explore.catalog import find_scenario
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.scenario import Scenario
-from killpoint.sim.watchdog import watchdog
 
 
 @pytest.fixture

@@ -20,8 +20,8 @@ from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Noise, Schedule
+from killpoint.sim.schedule_validation import strangers
 from killpoint.sim.session import run
-from killpoint.sim.vocabulary import strangers
 
 WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")
 KILL = Inject(0.3, Kill(target="n1", duration=0.1))

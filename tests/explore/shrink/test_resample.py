@@ -22,8 +22,8 @@ from killpoint.sim.fault import ANY
 from killpoint.sim.faults import CompromiseKey, FaultMix, Kill, PowerLoss
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
+from killpoint.sim.schedule_validation import strangers
 from killpoint.sim.session import run
-from killpoint.sim.vocabulary import strangers
 
 CROSSING = Crossing("election", "follower", "killpoint", "raft-after-send")
 WHOLE = next(s for number in range(50) if len((s := generate(CivicTrust, 1, number)).actions) > 60 and s.noise)

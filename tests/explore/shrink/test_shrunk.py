@@ -26,8 +26,8 @@ from killpoint.sim.host import Message
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
+from killpoint.sim.schedule_validation import strangers
 from killpoint.sim.session import run
-from killpoint.sim.vocabulary import strangers
 
 WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")
 

@@ -9,8 +9,8 @@ from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk
 from killpoint.sim.record import Strike
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
+from killpoint.sim.schedule_validation import strangers
 from killpoint.sim.trace import TraceEvent
-from killpoint.sim.vocabulary import strangers
 
 
 def test_a_pinned_fault_waits_for_the_next_crossing_and_any_host_has_a_name() -> None:

@@ -8,8 +8,8 @@ from killpoint import Boundary, Call, Inject, Schedule
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.model.wal import file
 from killpoint.properties import Observe, Status
-from killpoint.sim.disk_faults import BitRot, TruncatedFile
 from killpoint.sim.faults import Kill, LostFsync, PowerLoss
+from killpoint.sim.faults.disk import BitRot, TruncatedFile
 from killpoint.sim.session import run
 
 ISSUE = Call(1.0, "c1", "issue", {"document": 1, "issuer": "court"})

@@ -13,8 +13,8 @@ from killpoint.model.civictrust.copies import Copies
 from killpoint.model.civictrust.disk_errors import disk_trouble
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Observe
-from killpoint.sim.disk_faults import DiskFull, FsyncError, ReadError, WriteError
 from killpoint.sim.faults import Kill
+from killpoint.sim.faults.disk import DiskFull, FsyncError, ReadError, WriteError
 from killpoint.sim.session import run
 
 ISSUES = tuple(Call(1.0 + 0.2 * number, "c1", "issue", {"document": number, "issuer": "court"}) for number in range(8))

@@ -12,8 +12,8 @@ from killpoint.model.statehouse.engine import DirectoryError, Engine, RecordKey,
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.statehouse.storage_sqlite import SqliteStorage
 from killpoint.model.wal import SegmentedLog
-from killpoint.sim.aim import Armed
-from killpoint.sim.disk_trouble import DiskTrouble
+from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.targeting import Armed
 from killpoint.sim.world import World
 
 KINDS = ["log", "sqlite"]

@@ -14,8 +14,8 @@ from killpoint.model.statehouse.records import Operation, Transaction
 from killpoint.model.statehouse.scenario import FsyncOff
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.wal.segment import FIRST_FRAME
-from killpoint.sim.aim import Armed
-from killpoint.sim.disk_trouble import DiskTrouble
+from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.targeting import Armed
 
 ARCHIVED = 3
 SMALL = planted(segment_size=4096)

@@ -6,8 +6,8 @@ import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule
 from killpoint.model.statehouse.scenario import StatehouseScenario
-from killpoint.sim.disk_faults import DiskFull, FsyncError
 from killpoint.sim.faults import Kill, PowerLoss
+from killpoint.sim.faults.disk import DiskFull, FsyncError
 from killpoint.sim.session import run
 
 

@@ -11,7 +11,7 @@ from test_engine_transactions import run
 from killpoint.model.statehouse import transactions
 from killpoint.model.statehouse.engine import Engine, Finished, StorageError, TooLarge, UnknownOutcomeError
 from killpoint.model.statehouse.records import encode_value
-from killpoint.sim.disk_trouble import DiskTrouble
+from killpoint.sim.disk.errors import DiskTrouble
 
 VALUE = {"number": 2, "padding": "." * 20_000}
 

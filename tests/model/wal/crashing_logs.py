@@ -14,9 +14,9 @@ import trio
 
 from killpoint.model.wal import SegmentedLog
 from killpoint.model.wal.ordinary import replace_ordinary
-from killpoint.sim.aim import Armed
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
+from killpoint.sim.targeting import Armed
 from killpoint.sim.world import World
 
 DIRECTORY, SNAPSHOT = Path("/log"), Path("/snapshot")

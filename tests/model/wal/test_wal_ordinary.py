@@ -10,9 +10,9 @@ import trio
 from killpoint.model.wal import HEADER_SIZE
 from killpoint.model.wal.ordinary import make_directory, replace_ordinary
 from killpoint.model.wal.segmented import SegmentedLog
-from killpoint.sim.aim import Armed
-from killpoint.sim.disk_states import crash_states
-from killpoint.sim.disk_trouble import DiskTrouble
+from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.disk.states import crash_states
+from killpoint.sim.targeting import Armed
 from killpoint.sim.world import World
 
 PATH = Path("/log/events.wal")

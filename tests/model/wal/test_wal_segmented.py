@@ -10,7 +10,7 @@ import trio
 from killpoint.model.wal import DamageError, SegmentedLog
 from killpoint.model.wal.reading import read_records
 from killpoint.model.wal.segment import Header
-from killpoint.sim.disk_trouble import DiskTrouble
+from killpoint.sim.disk.errors import DiskTrouble
 from killpoint.sim.world import World
 
 

@@ -1,0 +1,233 @@
+"""A disk as `host.disk`, faults and reports see it: files by path, and a limited amount of space.
+
+Paths are taken as they are written, relative to the root.  A directory exists as soon as a file is in it, and its own name needs no sync.
+A write stays pending until `fsync`, and a new, renamed or removed name until `fsync_directory`.  Pending names keep their order in a power
+loss.  The nodes are those of `sim/fs/`, so system calls see the same files.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Sequence
+
+from ..fs.filesystem import FileSystem
+from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, walk
+from ..fs.paths import fail, locate
+from ..fs.power_loss import parse_keep
+
+__all__ = ["BLOCK", "CAPACITY", "SECTOR", "DiskImage", "Inode", "parse_keep"]
+
+CAPACITY = 128 * 2**20
+"""Bytes that a disk holds: a program that fills it finds it full, as it would for real, long before the simulator's memory is."""
+
+
+class DiskImage(FileSystem):
+    """The state of one disk, with operations by path.  They are synchronous: `SimDisk` in `sim/machine.py` adds time and boundaries."""
+
+    # -- paths ------------------------------------------------------------------------------------
+
+    def _follow(self, directory: Directory, name: str) -> Node | None:
+        node = directory.entries.get(name)
+        if not isinstance(node, Symlink):
+            return node
+        try:
+            return locate(self.root, directory, name, follow=True).node
+        except OSError:
+            return None
+
+    def _directory(self, path: str, *, make: bool = False) -> Directory | None:
+        if not path:
+            return self.root
+        folder, name = _split(path)
+        parent = self._directory(folder, make=make)
+        if parent is None:
+            return None
+        node = self._follow(parent, name)
+        if not isinstance(node, Directory):
+            return self.imply(parent, name) if make else parent.implied.get(name)
+        node.permanent = node.permanent or make
+        return node
+
+    def _entry(self, path: str) -> tuple[Directory, str]:
+        """Return the directory and the name for a new entry."""
+        folder, name = _split(path)
+        directory = self._directory(folder, make=True)
+        assert directory is not None
+        if isinstance(directory.entries.get(name), Directory):
+            fail(errno.EISDIR, path)
+        return directory, name
+
+    def _find(self, path: str) -> Inode | None:
+        folder, name = _split(path)
+        directory = self._directory(folder)
+        node = None if directory is None else self._follow(directory, name)
+        return node if isinstance(node, Inode) else None
+
+    def file(self, path: str) -> Inode:
+        """Return the file of a name.
+
+        Raises:
+            FileNotFoundError: there is none.
+        """
+        return self._find(path) or fail(errno.ENOENT, path)
+
+    def exists(self, path: str) -> bool:
+        """Return True if there is a file of this name."""
+        return self._find(path) is not None
+
+    def is_directory(self, path: str) -> bool:
+        """Return True if a program has made this directory or something below it."""
+        directory = self._directory(path)
+        return directory is not None and directory.in_use
+
+    def files(self) -> dict[str, int]:
+        """Return the size in bytes of every file, sorted by path."""
+        return {path: len(inode.cached) for path, inode in sorted(self.named().items())}
+
+    @property
+    def directories(self) -> dict[str, None]:
+        """The paths of the directories that programs have made, whether or not they hold a file."""
+        return {path: None for path, node in walk(self.root) if isinstance(node, Directory) and node.explicit}
+
+    def durable(self) -> dict[str, bytes]:
+        """Return the files after a power loss that keeps nothing pending, sorted by path."""
+        tree = walk(self.root, lambda directory: directory.durable, rebooted=True)
+        return dict(sorted((path, bytes(node.durable)) for path, node in tree if isinstance(node, Inode)))
+
+    def durable_copy(self) -> DiskImage:
+        """Return a new disk with the durable state of this one."""
+        if not self.legacy:
+            twin = self.copy()
+            twin.power_loss("none")
+            twin.dropped.clear()
+            return twin
+        twin = DiskImage(self.persistence)
+        for path, content in self.durable().items():
+            twin.write(path, 0, content)
+        twin.sync_all()
+        return twin
+
+    def list(self, path: str) -> Sequence[str]:
+        """Return the names directly in a directory, sorted."""
+        directory = self._directory(path)
+        names = () if directory is None else (*directory.entries, *(name for name, child in directory.implied.items() if child.in_use))
+        return sorted({name.partition("/")[0] for name in names})
+
+    # -- operations -------------------------------------------------------------------------------
+
+    def read(self, path: str) -> bytes:
+        """Return the cached content."""
+        return bytes(self.file(path).cached)
+
+    def size(self, path: str) -> int:
+        """Return the bytes in the cached content."""
+        return len(self.file(path).cached)
+
+    def create(self, path: str) -> Inode:
+        """Bind a name to a new, empty file."""
+        inode = self.create_file(*self._entry(path), ordered=True)
+        inode.permanent = True
+        return inode
+
+    def write(self, path: str, offset: int | None, data: bytes) -> None:
+        """Write at `offset`, or at the end if it is None.  The file is created if necessary, even if `data` is empty."""
+        _check(path, offset or 0)
+        self.write_to(self._find(path) or self.create(path), offset, data)
+
+    def truncate(self, path: str, size: int) -> None:
+        """Cut a file, or extend it with zeros."""
+        _check(path, size)
+        self.resize(self.file(path), size)
+
+    def rename(self, source: str, target: str) -> None:
+        """Rename a file atomically: after a power loss either both names have changed or neither."""
+        self.file(source).permanent = True
+        self.move(*self._entry(source), *self._entry(target), ordered=True)
+
+    def remove(self, path: str) -> None:
+        """Remove the name of a file."""
+        self.file(path)
+        self.unlink(*self._entry(path), ordered=True)
+
+    def fsync(self, path: str) -> None:
+        """Make the content of a file durable."""
+        self.sync(self.file(path))
+
+    def fsync_directory(self, path: str) -> None:
+        """Make the names in a directory durable, and the path to it if system calls have made that."""
+        directory = self._directory(path)
+        if directory is None:
+            return
+        self.sync_directory(directory)
+        above = set()
+        while directory.parent is not None:
+            above.add((directory.parent, directory.name))
+            directory = directory.parent
+        if above and self.journal.changes:
+            self.journal.persist(lambda change: isinstance(change.node, Directory) and not above.isdisjoint(change.entries))
+
+    # -- space ------------------------------------------------------------------------------------
+
+    def room(self) -> int:
+        """Return how many more bytes can be written."""
+        inodes = self.inodes() if self.legacy else dict.fromkeys(self.named().values())
+        self._used = sum(len(inode.cached) for inode in inodes)
+        return max(CAPACITY - self._used, 0)
+
+    def has_room(self, size: int) -> bool:
+        """Return True if `size` more bytes can be written."""
+        return self._used + size <= CAPACITY or self.room() >= size  # what was removed meanwhile is no longer in use
+
+    def fits(self, inode: Inode | None, offset: int, size: int, *, full: bool = False) -> int:
+        """Return how many of `size` bytes can be written at `offset`.  Overwriting needs no free space.  If `full`, none is free."""
+        if not full and self.has_room(size):
+            return size
+        room = 0 if full else self.room()
+        length, holes = (0, frozenset[int]()) if inode is None else (len(inode.cached), inode.holes)
+        position, end = offset, offset + size
+        while position < end:
+            step = min(end, (position // BLOCK + 1) * BLOCK) - position
+            placed = 0 if position // BLOCK in holes else min(max(length - position, 0), step)
+            if step - placed > room:
+                return position + placed + room - offset
+            room -= step - placed
+            position += step
+        return size
+
+    # -- faults -----------------------------------------------------------------------------------
+
+    def forget(self, path: str) -> None:
+        """Fail the write-back of a file; see `fail_write_back`."""
+        self.fail_write_back(self.file(path))
+
+    def flip_bit(self, path: str, bit: int) -> None:
+        """Flip a bit of a file, in the cache and on the disk."""
+        self.absorb_stores()
+        inode = self.file(path)
+        for image in (inode.cached, inode.durable):
+            if bit // 8 < len(image):
+                image[bit // 8] ^= 1 << bit % 8
+        self._damaged(inode)
+
+    def cut(self, path: str, size: int) -> None:
+        """End a file after `size` bytes, in the cache and on the disk.  Its pending writes are lost."""
+        self.absorb_stores()
+        inode = self.file(path)
+        del inode.cached[size:], inode.durable[size:]
+        inode.pending.clear()
+        self._damaged(inode)
+
+    def _damaged(self, inode: Inode) -> None:
+        self.version += 1
+        self._refresh(inode, 0, CAPACITY)
+
+
+def _split(path: str) -> tuple[str, str]:
+    """Return the directory and the name.  A leading slash is part of the first name."""
+    folder, _, name = path.rpartition("/")
+    return folder, name if folder else path
+
+
+def _check(path: str, offset: int) -> None:
+    if offset < 0:
+        raise ValueError(f"file {path!r} has nothing at offset {offset}: files begin at 0")

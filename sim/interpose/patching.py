@@ -1,0 +1,287 @@
+"""Replacing attributes of standard modules while a world is driven."""
+
+from __future__ import annotations
+
+import builtins
+import fcntl
+import glob
+import io
+import logging
+import mmap
+import os
+import platform
+import random
+import select
+import socket
+import sys
+import tempfile
+import uuid
+from abc import ABCMeta
+from collections.abc import Callable, Iterator
+from functools import wraps
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+from ..kernel.socket import SimSocket
+from ..runtime import finalizers
+from ..runtime.trio_parts import SLEEPING
+from ..runtime.trio_sockets import MODULES, TrioSocket, make
+from . import current as running
+from . import dns as names
+from . import escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, times
+from . import file_locks as locks
+from . import unsupported as refusals
+from .signals import Handlers
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
+
+__all__ = ["Interposition", "rebind_imported_names"]
+
+_REAL_SOCKET = socket.socket
+
+
+class _SocketClass(type):
+    """The class of `socket.socket` while a world is driven: hosts get simulated ones, everybody else real ones."""
+
+    def __call__(cls, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None) -> Any:  # noqa: A002
+        machine = running.machine()
+        if machine is None:
+            return _REAL_SOCKET(family, type, proto, fileno)
+        if fileno is not None:
+            raise OSError(f"descriptor {fileno}: a simulated host has no descriptors of the operating system")
+        return make(machine, socket.AF_INET if family == -1 else family, socket.SOCK_STREAM if type == -1 else type, max(proto, 0))
+
+    def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> Any:
+        # A module that is imported meanwhile and has a subclass of `socket.socket` means the real one.
+        if not bases:
+            return super().__new__(mcs, name, bases, namespace)
+        real = tuple(_REAL_SOCKET if isinstance(base, _SocketClass) else base for base in bases)
+        return type(name, real, namespace)
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        return isinstance(instance, (_REAL_SOCKET, SimSocket))
+
+    def __getattr__(cls, name: str) -> Any:
+        return getattr(_REAL_SOCKET, name)
+
+
+class _Socket(metaclass=_SocketClass):
+    """What `socket.socket` is while a world is driven."""
+
+
+def _of_host(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+    """The function that asks who calls."""
+
+    @wraps(real)
+    def either(*args: Any, **kwargs: Any) -> Any:
+        machine: Machine | None = running.machine()
+        return real(*args, **kwargs) if machine is None else simulated(machine, *args, **kwargs)
+
+    return either
+
+
+def _of_host_or_real(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+    """The same for a function that may have to do with the real one after all."""
+
+    @wraps(real)
+    def either(*args: Any, **kwargs: Any) -> Any:
+        machine: Machine | None = running.machine()
+        return real(*args, **kwargs) if machine is None else simulated(machine, real, *args, **kwargs)
+
+    return either
+
+
+def _class_of_host(real: type, simulated: Callable[..., Any], made: type) -> type:
+    """Return a stand-in for a class.  Calling it gives hosts an instance of `made`, and others a real one.  Its subclasses are real."""
+
+    class Dispatch(ABCMeta):  # so that a subclass may also derive from an abstract class
+        def __call__(cls, *args: Any, **kwargs: Any) -> Any:
+            return create(*args, **kwargs) if cls is stand_in else super().__call__(*args, **kwargs)
+
+        def __instancecheck__(cls, instance: object) -> bool:
+            return isinstance(instance, (real, made)) if cls is stand_in else super().__instancecheck__(instance)
+
+        def __subclasscheck__(cls, kind: type) -> bool:
+            return issubclass(kind, (real, made)) if cls is stand_in else super().__subclasscheck__(kind)
+
+    create = _of_host_or_real(real, simulated)
+    stand_in = Dispatch(real.__name__, (real,), {"__module__": real.__module__, "__doc__": real.__doc__})
+    return stand_in
+
+
+def _from_stdlib_socket(real: Callable[..., Any]) -> Callable[..., Any]:
+    @wraps(real)
+    def either(sock: Any) -> Any:
+        return TrioSocket(sock) if isinstance(sock, SimSocket) else real(sock)
+
+    return either
+
+
+def _drawn_by_host(name: str) -> Callable[..., Any]:
+    """A function of `random`, of the host's own generator; what would seed that does nothing, since the run's seed has done it."""
+    return lambda machine, *args, **kwargs: None if name in ("seed", "setstate") else getattr(machine.entropy, name)(*args, **kwargs)
+
+
+_NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
+    *refusals.REFUSED,
+    *refusals.IGNORED,
+    *logs.REFUSED,
+    *mutexes.REPLACED,
+    *host_signals.REPLACED,
+    *polling.DEFAULT_SELECTOR,
+)
+
+_OS = {
+    name: _of_host_or_real(getattr(os, name), simulated)
+    for name, simulated in (posix.FUNCTIONS | locks.OS_FUNCTIONS).items()
+    if hasattr(os, name)
+}
+
+_SUPPORTS = {
+    name: getattr(os, name) | {either for function, either in _OS.items() if getattr(os, function) in getattr(os, name)}
+    for name in ("supports_dir_fd", "supports_effective_ids", "supports_fd", "supports_follow_symlinks")
+}
+"""`shutil` and others look functions up in these sets of `os` before they pass an option."""
+
+_REPLACED: tuple[tuple[Any, str, Any], ...] = (
+    (socket, "socket", _Socket),
+    *((socket, name, _of_host(getattr(socket, name), getattr(names, name))) for name in names.__all__),
+    *((random, name, _of_host(getattr(random, name), _drawn_by_host(name))) for name in randomness.FUNCTIONS),
+    *((module, "open", _of_host_or_real(open, files.open_file)) for module in (builtins, io)),
+    (io, "FileIO", _class_of_host(io.FileIO, files.open_raw, files.HostFile)),
+    (mmap, "mmap", _class_of_host(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
+    *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
+    *foreign.REPLACED,
+    *((module, name, _of_host(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
+    *((fcntl, name, _of_host_or_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
+    (os, "_exit", _of_host(os._exit, refusals.exit_now)),
+    (os, "abort", _of_host(os.abort, host_signals.abort)),
+    (tempfile, "_gettempdir", _of_host(tempfile._gettempdir, files.temporary_folder)),  # type: ignore[attr-defined]
+    (tempfile, "_get_candidate_names", _of_host(tempfile._get_candidate_names, files.temporary_names)),  # type: ignore[attr-defined]
+    *((module, name, _of_host_or_real(getattr(module, name), simulated)) for module, name, simulated in SLEEPING),
+    *((select, name, _of_host(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
+    *((kind, at, staticmethod(_of_host(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
+    *logs.REPLACED,
+    *finalizers.REPLACED,
+    (platform, "node", _of_host(platform.node, lambda machine: machine.name)),
+    (uuid, "uuid1", _of_host(uuid.uuid1, randomness.uuid1)),
+    (uuid, "getnode", _of_host(uuid.getnode, randomness.getnode)),
+    *((module, "from_stdlib_socket", _from_stdlib_socket(module.from_stdlib_socket)) for module in MODULES),
+)
+"""What is replaced by what: made once, since driving begins and ends often."""
+
+_OF_CLASSES = tuple((owner, name, replacement) for owner, name, replacement in _REPLACED if isinstance(owner, type))
+
+
+def _of_modules() -> Iterator[tuple[dict[str, Any], dict[str, Any]]]:
+    """The names of each module, and those of them that are replaced: one update of a dictionary takes a tenth of so many `setattr`."""
+    replaced: dict[ModuleType, dict[str, Any]] = {}
+    for owner, name, replacement in _REPLACED:
+        if not isinstance(owner, type):
+            replaced.setdefault(owner, {})[name] = replacement
+    for module, replacements in replaced.items():
+        yield vars(module), replacements
+
+
+_OF_MODULES = tuple(_of_modules())
+
+
+platform.uname()  # kept by `platform` for good, so it had better be the real one
+
+
+def _rebind_what_was_bound_early() -> None:
+    """Classes of the standard library that keep functions of `os` of their own get functions that ask who calls."""
+    for method in vars(tempfile._TemporaryFileCloser).values():  # type: ignore[attr-defined]
+        if getattr(method, "__defaults__", None):
+            unlink = _of_host_or_real(os.unlink, posix.FUNCTIONS["unlink"])
+            method.__defaults__ = tuple(unlink if value is os.unlink else value for value in method.__defaults__)
+    for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
+        # Since Python 3.14 it is a method of its own, with another result, which asks `os` when it is called.
+        if getattr(vars(globber).get("scandir"), "__func__", None) is os.scandir:
+            globber.scandir = staticmethod(_of_host_or_real(os.scandir, posix.FUNCTIONS["scandir"]))  # type: ignore[attr-defined]
+
+
+_rebind_what_was_bound_early()
+
+_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES)
+
+
+_BY_IDENTITY = {
+    id(getattr(module, name)): (getattr(module, name), replacement)
+    for module, name, replacement in _REPLACED
+    if not isinstance(module, type) and (module in (io, mmap) or not isinstance(getattr(module, name), type))
+}
+_EARLY = ("tarfile", "bz2", "tokenize")
+"""Modules of the standard library that have bound `open` to a name of theirs."""
+_seen: set[str] = set()
+
+
+def rebind_imported_names() -> None:
+    """`from os import rename` gives a module a name of its own, which nothing done to `os` reaches: such names are replaced where they are.
+
+    Done once per module and for good: whoever is no host goes on to get the real function.
+    """
+    if len(sys.modules) == len(_seen):
+        return
+    dated = False
+    for name in [name for name in sys.modules if name not in _seen]:
+        _seen.add(name)
+        top = name.partition(".")[0]
+        if (top in sys.stdlib_module_names and name not in _EARLY) or top in ("killpoint", "trio"):
+            continue
+        names = getattr(sys.modules[name], "__dict__", None)
+        if type(names) is dict:
+            dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
+            foreign.guard_all(list(names.values()))
+            for key, value in list(names.items()):
+                found = _BY_IDENTITY.get(id(value))
+                if found is not None and found[0] is value:
+                    names[key] = found[1]
+    if dated:
+        times.rebind()
+
+
+class Interposition:
+    """While entered, what the standard library does for hosts is what their world does."""
+
+    __slots__ = ("_handlers", "_logs", "_of_classes", "_of_modules", "_world", "_zone")
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+
+    def __enter__(self) -> None:
+        escapes.watch()
+        rebind_imported_names()
+        self._zone = times.Zone()
+        self._zone.__enter__()
+        running.begin(self._world)
+        self._handlers = Handlers()
+        self._handlers.__enter__()
+        self._logs = "handlers" not in vars(logging.Logger)
+        if self._logs:
+            logging.Logger.handlers = logs.HostHandlers()  # type: ignore[assignment]  # for the time being
+        self._of_modules = [tuple(map(present.__getitem__, replaced)) for present, replaced in _OF_MODULES]
+        for present, replaced in _OF_MODULES:
+            present.update(replaced)
+        self._of_classes = [vars(kind)[name] for kind, name, _ in _OF_CLASSES]
+        for kind, name, replacement in _OF_CLASSES:
+            setattr(kind, name, replacement)
+        for native in _NATIVES:
+            native.replace()
+
+    def __exit__(self, *_: object) -> None:
+        self._handlers.__exit__()
+        # A world that is driven from within another one's host leaves that one's in place.
+        if not running.nested():
+            for native in _NATIVES:
+                native.restore()
+        for (present, replaced), before in zip(_OF_MODULES, self._of_modules, strict=True):
+            present.update(zip(replaced, before, strict=True))
+        for (kind, name, _), value in zip(_OF_CLASSES, self._of_classes, strict=True):
+            setattr(kind, name, value)
+        if self._logs:
+            del logging.Logger.handlers
+        running.end()
+        self._zone.__exit__()

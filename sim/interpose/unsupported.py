@@ -1,0 +1,70 @@
+"""What a simulated host does not have, and is told so by name: threads of its own, other processes."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import signal
+import socket
+import subprocess
+import threading
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NoReturn
+
+import trio
+
+from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
+from . import host_signals
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["IGNORED", "REFUSED", "exit_now"]
+
+
+def _refuses(what: str) -> Callable[..., NoReturn]:
+    def refuse(machine: Machine, *_: Any, **__: Any) -> NoReturn:
+        raise RuntimeError(f"{machine.name} is a simulated host: it has no {what}")
+
+    return refuse
+
+
+_THREADS = "threads of its own, since no schedule decides when they run, but for those of trio.to_thread.run_sync"
+_PROCESSES = "other processes"
+_PAIRS = (
+    "pairs of sockets: between two tasks use trio.testing.memory_stream_pair; asyncio, which begins with such a pair, does not work here, "
+    "since programs of hosts run on trio"
+)
+
+
+def exit_now(machine: Machine, status: int = 0) -> NoReturn:
+    """The process ends at once, without any clean-up; this is told of as a crash, whatever the status."""
+    host_signals.die(machine, f"the program called os._exit({status})", status)
+
+
+def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
+    names = [(threading, name, _refuses(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
+    names += [(subprocess, "_fork_exec", _refuses(_PROCESSES))]
+    names += [(os, name, _refuses(_PROCESSES)) for name in ("fork", "forkpty", "system", "posix_spawn", "posix_spawnp", "killpg")]
+    names += [(os, name, _refuses(_PROCESSES)) for name in ("execv", "execve")]
+    names += [(signal, name, _refuses("signals to wait for")) for name in ("pause", "sigwait", "sigwaitinfo", "sigtimedwait")]
+    names += [(os, name, _refuses("named pipes and devices")) for name in ("mkfifo", "mknod")]
+    names += [(socket, "socketpair", _refuses(_PAIRS))]
+    return [(module, name, refusal) for module, name, refusal in names if hasattr(module, name)]
+
+
+REFUSED = tuple(_modules())
+"""Where a program is told what it cannot do, by (module, name, function)."""
+
+
+def _no_exit(_machine: Machine, function: Any = None, *_: Any, **__: Any) -> Any:
+    return function
+
+
+IGNORED = (
+    (atexit, "register", _no_exit),
+    (atexit, "unregister", _no_exit),
+    (trio.from_thread, "run", from_thread_run),
+    (trio.from_thread, "run_sync", from_thread_run_sync),
+)
+"""What a host may ask for, and is never called back for; and the way back from its threads."""

@@ -1,0 +1,1 @@
+"""The simulated network: links between hosts, and the effects of faults on the messages that cross them."""

@@ -1,0 +1,110 @@
+"""The call stacks of a host's tasks, reduced to the frames of its program.
+
+The stacks refer to live frames.  They are valid only until the world takes its next step.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from itertools import takewhile
+from types import FrameType, TracebackType
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..frames import is_program
+from ..interpose import threads
+from .debugging import call_as_debugger
+from .trio_driver import Engine
+
+if TYPE_CHECKING:
+    from trio.lowlevel import Task
+
+    from ..machine import Machine
+
+__all__ = ["Entry", "Stack", "exception_stack", "running_stack", "task_stacks"]
+
+
+class Entry(NamedTuple):
+    """A frame, with the instruction and the line at which it stands."""
+
+    frame: FrameType
+    instruction: int
+    line: int
+
+    @classmethod
+    def of(cls, frame: FrameType) -> Entry:
+        """Return the entry for the present position of `frame`."""
+        return cls(frame, frame.f_lasti, frame.f_lineno or frame.f_code.co_firstlineno)
+
+    def __str__(self) -> str:
+        return f"{self.frame.f_code.co_filename}:{self.line} in {self.frame.f_code.co_qualname}"
+
+
+class Stack(NamedTuple):
+    """A task's name and its frames, the outermost first."""
+
+    name: str
+    entries: tuple[Entry, ...]
+
+    def traceback(self) -> TracebackType | None:
+        """Return the frames as a traceback, which is what post-mortem debuggers take."""
+        found = None
+        for entry in reversed(self.entries):
+            found = TracebackType(found, *entry)
+        return found
+
+
+def task_stacks(machine: Machine) -> list[Stack]:
+    """Return the stack of each task of a host, the oldest task first.  Tasks that run none of the program's code are left out."""
+    stacks = []
+    for task in machine.engine.tasks() if machine.engine is not None else ():
+        entries = tuple(Entry.of(frame) for frame in _task_frames(task) if is_program(frame.f_code.co_filename))
+        if entries:
+            # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
+            named_by_us = task.name.startswith(("killpoint.sim.", "<"))
+            stacks.append(Stack(entries[0].frame.f_code.co_qualname if named_by_us else task.name, entries))
+    return stacks
+
+
+def running_stack() -> Stack | None:
+    """Return the stack of the host's code that called into the simulator, or None if no host is executing."""
+    entries = tuple(Entry.of(frame) for frame in _running_frames() if is_program(frame.f_code.co_filename))
+    return Stack(entries[0].frame.f_code.co_qualname, entries) if entries else None
+
+
+def exception_stack(error: BaseException) -> Stack | None:
+    """Return the program's frames in the traceback of `error`, or of the first exception in a group.  Return None if there are none."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    entries = []
+    step = error.__traceback__
+    while step is not None:
+        if is_program(step.tb_frame.f_code.co_filename):
+            entries.append(Entry(step.tb_frame, step.tb_lasti, step.tb_lineno))
+        step = step.tb_next
+    return Stack(entries[0].frame.f_code.co_qualname, tuple(entries)) if entries else None
+
+
+def _task_frames(task: Task) -> Iterator[FrameType]:
+    if getattr(task.coro, "cr_running", False):
+        yield from _running_frames()
+        return
+    for frame, _line in task.iter_await_frames():
+        yield frame
+        yield from threads.frames_awaited_by(frame)
+
+
+def _running_frames() -> list[FrameType]:
+    """Return this thread's frames between the start of the current slice and the debugger, the outermost first."""
+    frames = []
+    frame = sys._getframe().f_back
+    while frame is not None and frame.f_code is not Engine.slice.__code__:
+        frames.append(frame)
+        frame = frame.f_back
+    if frame is None and threads.current() is None:
+        return []
+    return list(takewhile(_is_below_debugger, reversed(frames)))
+
+
+def _is_below_debugger(frame: FrameType) -> bool:
+    return frame.f_code is not call_as_debugger.__code__ and frame.f_globals.get("__name__") != "bdb"
