@@ -236,12 +236,12 @@ ALLOWED = {
         for name, modules in (
             ("times", ("datetime", "time")),
             ("randomness", ("random", "uuid")),
-            ("refusals", ("threading",)),
-            ("running", ("threading",)),
+            ("unsupported", ("threading",)),
+            ("current", ("threading",)),
             ("tracing", ("threading",)),
             ("threads", ("threading",)),
             ("mutexes", ("threading",)),
-            ("switch", ("random", "uuid")),
+            ("patching", ("random", "uuid")),
         )
         for module in modules
     },
