@@ -1,4 +1,4 @@
-"""The search: generating schedules, Hypothesis machines, shrinking, campaigns.  Never imports model."""
+"""Search for failures: schedule generation, campaigns, shrinking, crash sweeps and drills.  This package never imports `model`."""
 
 import os
 
@@ -6,5 +6,5 @@ assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.explore, not as {__name__}: a bare import makes a second copy of every class"
 )
 
-# In a clone this folder is reached through a link; debuggers know its files by the path that people open.
+# In a checkout this folder is reached through a symbolic link.  Resolve it, so that breakpoints set in an editor match.
 __path__[:] = map(os.path.realpath, __path__)

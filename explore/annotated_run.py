@@ -1,6 +1,6 @@
-"""A run that is to be shown to people, told with whom its clients asked.
+"""Add the hosts that each client call contacted to a record that will be displayed.
 
-While exploring nobody notes that, since it takes a trace.  So the one run that is shown is made once more.
+Collecting them needs a trace, which is too slow during exploration.  So only the displayed run is repeated with a trace.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ __all__ = ["retold"]
 
 
 def retold(record: Record, scenario: type[Scenario]) -> Record:
-    """The same record, with whom each call asked.  `scenario` is the class as its author wrote it.
+    """Return a copy of `record` whose `asked` field lists the hosts that each call contacted.
 
-    Cost: the run again, unless the system has one host.  Where that comes out otherwise, the record stays as it is.
+    `scenario` is the class without the mutant.  The record is returned unchanged if the system has one host, the schedule has no calls, or
+    the second run differs from the first.  Cost: one run.
     """
     schedule = record.schedule
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)

@@ -1,12 +1,13 @@
-"""Where faults can strike: the kinds of boundary that hosts of a scenario cross, by role and phase.
+"""Calibration runs: find the injection points that a scenario's hosts reach, by role and phase.
 
-Most boundaries are crossed in a few common situations (the leader, replicating), and bugs hide in the rare ones (a follower that has
-just voted).  A fault that waits for the n-th crossing of anything all but certainly strikes in a common one.  So a few fault-free
-and mildly faulty runs are watched first, and faults are then aimed at situations, each as likely as the other, however often it
-occurs.  Placing faults at what was seen to happen instead of at random is the idea of ALICE (Pillai et al. 2014) and of CrashTuner
-(Lu et al. 2019); ours needs no analysis of the program, since hosts tell their role and phase.
+Most injection points are hit in a few common situations, such as a leader that replicates.  Bugs hide in rare ones, such as a follower that
+has just voted.  A fault that waits for the n-th hit of any point almost always lands in a common situation.  So Killpoint first traces a
+few runs, and then aims faults at each observed situation with equal probability, however often it occurs.
 
-A census depends on the scenario's code only.  It costs `RUNS` traced runs, once per process.
+ALICE (Pillai et al. 2014) and CrashTuner (Lu et al. 2019) also place faults at observed events.  Killpoint needs no program analysis for
+this, because hosts report their role and phase.
+
+The result depends only on the scenario's code.  Cost: `RUNS` traced runs, once per process.
 """
 
 from __future__ import annotations
@@ -31,14 +32,14 @@ __all__ = ["RUNS", "Crossing", "Replacement", "choose", "crossed", "log_uniform"
 
 RUNS = 6
 
-STARTED, PATIENCE = 2.0, 6.0
-"""Virtual seconds after which a system has a leader, and within which it has another one when that is gone."""
+STARTED, FAILOVER_TIMEOUT = 2.0, 6.0
+"""Virtual seconds to wait for the first leader, and for its successor after the leader is killed."""
 
 
 class Crossing(msgspec.Struct, frozen=True, order=True):
-    """A kind of boundary in a situation.  `role` and `phase` are empty where the scenario declares none, or the host told none.
+    """An injection point, together with the role and phase of the host that reached it.
 
-    `sort` is what the event is: `killpoint`, `disk`, or `message`.
+    `role` and `phase` are empty if the scenario declares none or the host reported none.  `sort` is `killpoint`, `disk` or `message`.
     """
 
     phase: str
@@ -48,14 +49,17 @@ class Crossing(msgspec.Struct, frozen=True, order=True):
 
     @property
     def part(self) -> str:
-        """The part of the system that a kill point belongs to, by the first word of its name; the sort of any other event."""
+        """The subsystem of this point: the first word of a kill point's name, or the `sort` of any other event."""
         return self.event.partition("-")[0] if self.sort == "killpoint" else self.sort
 
 
 class Replacement(NamedTuple):
-    """How the host that has the first of a system's roles is replaced, while no client calls.
+    """A measured failover: the replacement of the host with the scenario's first role, without client load.
 
-    It takes so many virtual seconds; `meanwhile` is what is crossed until then, and `after` what its successor crosses from then on.
+    Attributes:
+        seconds: The duration of the failover in virtual seconds.
+        meanwhile: The injection points that hosts reach during the failover.
+        after: The injection points that the successor reaches afterwards.
     """
 
     seconds: float
@@ -64,14 +68,14 @@ class Replacement(NamedTuple):
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:
-    """A number whose order of magnitude is as likely as any other."""
+    """Draw a number between `least` and `most` whose logarithm is uniformly distributed."""
     return float(least * (most / least) ** random.random())
 
 
 def choose(random: Random, among: Sequence[Crossing]) -> Crossing:
-    """One crossing: each phase as likely as the other, then each role in it, each sort of event, each event.
+    """Draw an injection point by choosing uniformly a phase, then a role, then a sort of event, then an event.
 
-    Kill points are places that somebody thought dangerous: they are twice as likely as each other sort.
+    Kill points have twice the weight of each other sort, because the scenario's author marked them as dangerous.
     """
     for field in ("phase", "role", "sort", "event"):
         values = sorted({getattr(crossing, field) for crossing in among})
@@ -83,10 +87,10 @@ def choose(random: Random, among: Sequence[Crossing]) -> Crossing:
 
 
 def watch(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[Crossing, ...]:
-    """What system hosts cross while these schedules run, sorted; kill points that were declared and not crossed come without a situation.
+    """Run the schedules and return the sorted injection points that the system's hosts reached.
 
-    Only what the scenario declares is told apart: roles, phases, and kill points if there are any among its declarations.  Nothing is
-    judged, so it ends soon whatever the properties are.
+    Only declared roles and phases are distinguished.  If the scenario declares kill points, undeclared ones are ignored.  A declared kill
+    point that was never reached is included with an empty role and phase.  Properties are not checked, so a slow one cannot delay this.
     """
     found: dict[Crossing, None] = {}
     for schedule in schedules:
@@ -100,17 +104,17 @@ def watch(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[Cros
 
 
 def replacement(scenario: type[Scenario]) -> Replacement | None:
-    """How the system replaces the host that has the first of its roles: the time is the median of three runs, what is crossed that of all.
+    """Measure the failover of the scenario's first role.  The duration is the median of three runs, and the points are their union.
 
-    None if it has no roles, does not replace it, or several hosts have it at once, so that it orders nothing.  Cost: three traced runs of
-    some seconds in which no client calls.
+    Return None if the scenario has no roles, no host takes over, a host hangs, or several hosts hold the role at once.  Cost: three traced
+    runs of a few virtual seconds without client calls.
     """
     if not scenario.roles:
         return None
     found: list[Replacement] = []
     for seed in range(3):
-        one, hung = _replaced(scenario, seed)
-        if hung:  # each time for as long as the watchdog waits
+        one, hung = _measure_one_failover(scenario, seed)
+        if hung:  # every further run would also wait for the watchdog
             return None
         found += [one] if one is not None else []
     found.sort()
@@ -121,8 +125,8 @@ def replacement(scenario: type[Scenario]) -> Replacement | None:
     return Replacement(found[len(found) // 2].seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
 
 
-def _replaced(scenario: type[Scenario], seed: int) -> tuple[Replacement | None, bool]:
-    """What one run shows, and whether it was ended because a host hangs or floods the others."""
+def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[Replacement | None, bool]:
+    """Measure one failover.  Also return whether the run was aborted because a host hung or flooded the network."""
     role = scenario.roles[0]
     session = Session(scenario, seed=seed, budget="unlimited", judge=False, trace=True)
     try:
@@ -130,9 +134,9 @@ def _replaced(scenario: type[Scenario], seed: int) -> tuple[Replacement | None, 
         if sum(machine.observed.get("role") == role for machine in session.world.machines.values()) > 1:
             return None, session.stopped
         session.apply(Inject(STARTED, Kill(target=role)))
-        session.advance_to(STARTED + PATIENCE)
-        told = (event for event in session.world.history if isinstance(event, Observe) and event.time > STARTED)
-        another = next((event for event in told if event.values.get("role") == role), None)
+        session.advance_to(STARTED + FAILOVER_TIMEOUT)
+        observations = (event for event in session.world.history if isinstance(event, Observe) and event.time > STARTED)
+        another = next((event for event in observations if event.values.get("role") == role), None)
         if another is None:
             return None, session.stopped
         later = [(event, crossing) for event, crossing in crossed(session.world.trace or (), scenario) if event.time > STARTED]
@@ -144,7 +148,7 @@ def _replaced(scenario: type[Scenario], seed: int) -> tuple[Replacement | None, 
 
 
 def crossed(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[tuple[TraceEvent, Crossing]]:
-    """The events of a trace that are boundaries of system hosts, each with what it is a crossing of."""
+    """Yield each event of a trace at which a system host reached an injection point, together with that point."""
     situations: dict[str, tuple[str, str]] = {}
     for event in trace:
         host = event.host

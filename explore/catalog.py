@@ -1,8 +1,11 @@
-"""Finding scenarios by name.
+"""Find scenarios by reference.  Bundled scenarios and users' scenarios are loaded in the same way.
 
-A reference is the name of an entry point of the group `killpoint.scenarios` (`civictrust`), or `path/to/file.py:ClassName`, or
-`package.module:ClassName`, or the path of a plain script with `main` and `check`, or `path/to/file.py:first,second`
-for a script whose two functions have other names.  A user's scenario is thereby no different from a bundled one.
+A reference has one of these forms:
+
+- the name of an entry point in the group `killpoint.scenarios`, such as `civictrust`
+- `path/to/file.py:ClassName` or `package.module:ClassName`
+- the path of a plain script that defines `main` and `check`
+- `path/to/file.py:first,second`, for a script whose two functions have other names
 """
 
 from __future__ import annotations
@@ -27,47 +30,47 @@ __all__ = ["UnknownScenarioError", "find_scenario", "find_space", "module_of", "
 __all__ += ["with_persistence"]
 
 SCENARIOS, SPACES = "killpoint.scenarios", "killpoint.spaces"
-"""Groups of entry points."""
+"""The entry-point groups of scenarios and of state spaces."""
 
 SCRIPT = ":main"
-"""What a reference to a plain script may end with; see `crashes/script.py`."""
+"""The optional suffix of a reference to a plain script.  See `crashes/script.py`."""
 
 
 class UnknownScenarioError(LookupError):
-    """No scenario of that name: says what there is."""
+    """A reference does not name a scenario or state space that can be loaded."""
 
     def __str__(self) -> str:
         return str(self.args[0])
 
 
 def scenario_names() -> dict[str, EntryPoint]:
-    """Installed scenarios by name, sorted."""
+    """Return the entry points of the installed scenarios, sorted by name."""
     return _installed(SCENARIOS)
 
 
 def _installed(group: str) -> dict[str, EntryPoint]:
-    from importlib.metadata import entry_points  # noqa: PLC0415  # slow, and what is in files needs none
+    from importlib.metadata import entry_points  # noqa: PLC0415  # slow to import, and not always needed
 
     return {point.name: point for point in sorted(entry_points(group=group), key=lambda point: point.name)}
 
 
 def find_scenario(reference: str) -> type[Scenario]:
-    """The scenario that a reference names.
+    """Load and return the scenario class that a reference names.
 
     Raises:
-        UnknownScenarioError: there is none, or its module cannot be imported.
+        UnknownScenarioError: There is no such scenario, or its module cannot be imported.
     """
-    found = _loaded("scenario", reference, _load)
+    found = _load_or_explain("scenario", reference, _load)
     if not (isinstance(found, type) and issubclass(found, Scenario)):
         raise UnknownScenarioError(f"{reference!r} is not a Scenario class but {found!r}")
     return found
 
 
 def find_space(reference: str) -> Callable[..., StateSpace[Any]]:
-    """What makes the state space that a reference names: an entry point's name, path/to/file.py:ClassName or package.module:ClassName.
+    """Load and return the `StateSpace` class named by an entry point, `path/to/file.py:ClassName` or `package.module:ClassName`.
 
     Raises:
-        UnknownScenarioError: there is none, or its module cannot be imported.
+        UnknownScenarioError: There is no such state space, or its module cannot be imported.
     """
 
     def load(reference: str) -> object:
@@ -82,14 +85,14 @@ def find_space(reference: str) -> Callable[..., StateSpace[Any]]:
             f"there is no state space {reference!r}; installed are {have}; your own is file.py:ClassName or package.module:ClassName"
         )
 
-    found = _loaded("state space", reference, load)
+    found = _load_or_explain("state space", reference, load)
     if not (isinstance(found, type) and issubclass(found, StateSpace)):
         raise UnknownScenarioError(f"{reference!r} is not a StateSpace class but {found!r}")
     return found
 
 
-def _loaded(what: str, reference: str, load: Callable[[str], object]) -> object:
-    """What a reference names; whatever a module raises while it is imported becomes a sentence."""
+def _load_or_explain(what: str, reference: str, load: Callable[[str], object]) -> object:
+    """Return `load(reference)`, and convert any exception into an `UnknownScenarioError` that names the user's source line."""
     try:
         return load(reference)
     except UnknownScenarioError:
@@ -97,15 +100,17 @@ def _loaded(what: str, reference: str, load: Callable[[str], object]) -> object:
     except Exception as error:
         frame = authored(error)
         where = f" ({frame.filename}, line {frame.lineno})" if frame is not None and frame.filename != __file__ else ""
-        said = f"{type(error).__name__}: {error}{where}"
-        raise UnknownScenarioError(f"the {what} {reference!r} cannot be loaded: {said}") from error
+        cause = f"{type(error).__name__}: {error}{where}"
+        raise UnknownScenarioError(f"the {what} {reference!r} cannot be loaded: {cause}") from error
 
 
 def with_faults(scenario: type[Scenario], names: str | None) -> type[Scenario]:
-    """The scenario with other faults: `all`, or kinds by name with commas between; as it is for None.
+    """Return a subclass of the scenario with other fault kinds, or the scenario itself if `names` is None.
+
+    `names` is `all`, or names of fault kinds separated by commas.
 
     Raises:
-        FaultError: there is no such kind.
+        FaultError: A name is unknown.
     """
     return scenario if names is None else _variant(scenario, {"faults": chosen(names, scenario.cast()), "chosen_faults": True})
 
@@ -125,7 +130,7 @@ def _variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scena
 
 
 def reference_to(scenario: type[Scenario]) -> str:
-    """A reference by which `find_scenario` finds a scenario again, from the same folder."""
+    """Return a reference that `find_scenario` resolves to this scenario from the current folder."""
     if issubclass(scenario, Script):
         return scenario.file if scenario.functions == FUNCTIONS else f"{scenario.file}:{','.join(scenario.functions)}"
     for name, point in scenario_names().items():
@@ -139,10 +144,10 @@ def reference_to(scenario: type[Scenario]) -> str:
 
 
 def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
-    """Whether a reference in the file `near` means this very scenario.
+    """Return True if a reference stored in the file `near` names this scenario.
 
-    A reference to a Python file is looked for as `killpoint replay` does: from the working folder, then from the folders above
-    that file; so a schedule serves whatever folder one stands in.
+    Like `killpoint replay`, look for a Python file in the current folder first, and then in the folders above `near`.  A saved schedule
+    therefore works from any folder.
     """
     if reference == reference_to(scenario):
         return True
@@ -165,7 +170,7 @@ def _split_script(reference: str) -> tuple[str, tuple[str, str]]:
 
 
 def _load(reference: str) -> object:
-    """Whatever a reference names."""
+    """Import and return the object that a reference names."""
     installed = scenario_names()
     if reference in installed:
         return installed[reference].load()
@@ -176,7 +181,7 @@ def _load(reference: str) -> object:
         problem = f"{file} does not define both {' and '.join(functions)} with `def` at its top level"
         raise UnknownScenarioError(problem if Path(file).is_file() else f"there is no file {file}")
     if ":" not in reference and reference.endswith(".py"):
-        raise UnknownScenarioError(_which_of(reference))
+        raise UnknownScenarioError(_explain_missing_class(reference))
     if ":" not in reference:
         have = ", ".join(installed) or "none"
         raise UnknownScenarioError(
@@ -190,8 +195,8 @@ def _load(reference: str) -> object:
     return getattr(module, name)
 
 
-def _which_of(file: str) -> str:
-    """What to say to a file without a class: which scenarios are in it."""
+def _explain_missing_class(file: str) -> str:
+    """Return the error message for a reference that names a file but no class."""
     if not Path(file).is_file():
         return f"there is no file {file}"
     own = _scenarios_of(module_of(file))
@@ -201,6 +206,6 @@ def _which_of(file: str) -> str:
 
 
 def _scenarios_of(module: object) -> list[str]:
-    """The scenarios that a module defines, in order."""
+    """Return the names of the scenarios that a module defines, in order."""
     classes = [kind for kind in vars(module).values() if isinstance(kind, type) and issubclass(kind, Scenario)]
     return list(dict.fromkeys(kind.__qualname__ for kind in classes if kind.__module__ == getattr(module, "__name__", None)))

@@ -1,10 +1,9 @@
-"""A finding: a failure as it is handed to people, shrunk, saved, confirmed, and told in a dozen lines.
+"""Turn a failing run into a counterexample: save it, shrink it, confirm it, and summarize it.
 
-`killpoint explore` and Hypothesis machines find failures in different ways; from there on they do the same, here.
+`killpoint explore` and the Hypothesis machines find failures in different ways, and share these steps.
 
-Shrinking goes on while it makes progress, for a minute at most unless somebody sets another limit, and a process can end at any moment.  So
-the failure is saved before shrinking begins, in a file that says `unshrunk` in its name; smaller schedules replace its content as they are
-found, and the shrunk one takes its place in the end.
+Shrinking takes up to a minute by default, and the process may be killed at any time.  So the failure is first saved in a file with
+`unshrunk` in its name.  Smaller schedules overwrite that file as they are found, and the final file replaces it.
 """
 
 from __future__ import annotations
@@ -49,23 +48,23 @@ __all__ = ["UNSHRUNK", "Finding", "being_shrunk", "compare_with_ext4", "encode_r
 __all__ += ["next_step", "save"]
 
 UNSHRUNK = ".unshrunk.json"
-"""How the name of a file ends whose schedule is still being shrunk, or was when its process ended."""
+"""The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
 
 LIMIT = 60.0
-"""Seconds of real time that shrinking one failure may take, unless the environment says otherwise."""
+"""The default time limit for shrinking one failure, in seconds of real time."""
 
 EXT4_LIMIT = 30.0
 """Seconds of real time that checking one failure under ext4 may take."""
 
 STEP = "next step of shrinking"
-"""The note in a file that says with which step its shrinking goes on."""
+"""The key of the note in a schedule file that records the step at which shrinking resumes."""
 
 SAVE_EVERY = 1.0
-"""Seconds of real time between two savings of what shrinking has made so far: each waits for the disk."""
+"""Minimum seconds of real time between two saves during shrinking.  Each save waits for the disk."""
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """One failure.  `seconds` is real time spent on shrinking."""
+    """A shrunk, saved failure and the results of its follow-up checks.  `seconds` is the real time spent on shrinking."""
 
     shrunk: Shrunk
     path: Path
@@ -81,7 +80,7 @@ class Finding(msgspec.Struct, frozen=True):
         return self.shrunk.record
 
     def lines(self, replay: str | None = None) -> list[str]:
-        """What to show; `replay` is the command that replays it, if it is not the command line's own."""
+        """Return the lines of the failure report.  `replay` overrides the default `killpoint replay` command."""
         command = f"killpoint replay {shlex.quote(str(self.path))}"
         return [*self.summary_lines(), f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
 
@@ -107,9 +106,9 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
-    """An empty tally that knows what ought to happen: every kind of fault strikes, every operation succeeds once."""
+    """Return an empty tally that lists the faults, operations, injection points and conditions that a campaign should cover."""
     tally = Tally()
-    # What a mix calls itself need not be what its faults are called; one draw tells.
+    # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
     kinds = [drawn(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
     functions = [spec.name for spec in scenario.operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
@@ -123,16 +122,18 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
 
 
 def file_name(name: str, record: Record | str) -> str:
-    """`TestRegister-3fa91c02.json`: a name that a file system takes, and the first digits of the run's digest."""
+    """Return a safe file name made of `name` and the start of the run's digest, such as `TestRegister-3fa91c02.json`."""
     digest = record if isinstance(record, str) else record.digest
     return f"{re.sub(r'[^A-Za-z0-9_.-]+', '-', name).strip('.-') or 'schedule'}-{digest[:8]}.json"
 
 
 def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0) -> Path:
-    """Write the schedule of a failing record, with how it failed, and with which step its shrinking is to go on.
+    """Write the schedule and failure of a run to a file in `folder`, and return its path.
+
+    `upcoming` is the step at which shrinking should resume.
 
     Raises:
-        OSError: the folder cannot be written to.
+        OSError: The folder is not writable.
     """
     path = folder / file_name(name, record)
     _write(path, record, scenario, {STEP: str(upcoming)} if upcoming else {})
@@ -140,7 +141,7 @@ def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, u
 
 
 def next_step(filed: codec.Filed, record: Record) -> int:
-    """With which step the shrinking of a saved schedule goes on: the first, unless its file says another and it still runs as it did."""
+    """Return the step at which to resume shrinking a saved schedule.  Return 0 if the file records none or the run has changed."""
     noted = filed.made_by.get(STEP, "")
     same = filed.failure is not None and filed.failure.digest == record.digest
     return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0
@@ -155,10 +156,10 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
 
 
 def _write(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
-    """Write a file whose name survives a power cut, as its content does."""
+    """Write a schedule file, and sync its folder so that the file survives a power loss."""
     assert record.failure is not None, "only a failing run is worth keeping"
     write_whole(path, [encode_run(record, scenario, notes).encode()])
-    with suppress(OSError):  # there are file systems that cannot sync folders
+    with suppress(OSError):  # some file systems cannot sync folders
         folder = os.open(path.parent, os.O_RDONLY)
         try:
             os.fsync(folder)
@@ -166,8 +167,8 @@ def _write(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[
             os.close(folder)
 
 
-class _Draft:
-    """The file of a failure that is being shrunk."""
+class _UnshrunkFile:
+    """The temporary file that holds a failure while it is being shrunk."""
 
     def __init__(self, scenario: type[Scenario], shrinker: Shrinker, folder: Path, name: str) -> None:
         self._scenario = scenario
@@ -181,17 +182,17 @@ class _Draft:
         self._due = time.monotonic() + SAVE_EVERY
 
     def improve(self) -> None:
-        """Save the smallest schedule so far, if the file does not hold it and the last time is long enough ago."""
+        """Save the best schedule so far if it has changed and `SAVE_EVERY` seconds have passed."""
         if time.monotonic() >= self._due and self._shrinker.best is not self._saved:
-            with suppress(OSError):  # the file is as it was; the last saving says what is wrong
+            with suppress(OSError):  # the old file is intact, and the final save reports the error
                 self._save()
 
 
 def limit() -> float:
-    """How many seconds shrinking may take: `KILLPOINT_SHRINKING`, or a minute.  With 0 a failure stays as it was found.
+    """Return the time limit for shrinking in seconds, from `KILLPOINT_SHRINKING` or `LIMIT`.  0 disables shrinking.
 
     Raises:
-        ValueError: the variable holds no such number.
+        ValueError: The variable is not a non-negative number.
     """
     return seconds_in("KILLPOINT_SHRINKING", LIMIT, "shrinking may take")
 
@@ -203,22 +204,22 @@ def compare_with_ext4(record: Record, scenario: type[Scenario], stop: Callable[[
 
 
 def being_shrunk(path: Path) -> str:
-    """What to say once a failure is in a file."""
+    """Return the message that announces a saved failure before shrinking starts."""
     return f"A failure was found and is saved in {path} while it is being shrunk."
 
 
 def found(
     scenario: type[Scenario], shrinker: Shrinker, *, folder: Path, name: str, saved: Callable[[Path], None] = lambda _path: None
 ) -> Finding:
-    """Save a failure, shrink it for as long as `limit` says, save it in its final form, confirm it in a fresh process.
+    """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
 
-    `saved` is told the name of the first file, which is there until the final one is.
+    `saved` is called with the path of the temporary file, which exists until the final file is written.
 
     Raises:
-        OSError: the folder cannot be written to.
-        ValueError: the limit in the environment is no number of seconds; the failure is saved.
+        OSError: The folder is not writable.
+        ValueError: `KILLPOINT_SHRINKING` is invalid.  The failure is saved first.
     """
-    draft = _Draft(scenario, shrinker, folder, name)
+    draft = _UnshrunkFile(scenario, shrinker, folder, name)
     saved(draft.path)
     started = time.monotonic()
     due = started + limit()

@@ -93,7 +93,7 @@ def generate_named(
     if issubclass(scenario, Script):
         refuse_nemesis(scenario, nemesis)
         return Generated(draw_schedule(scenario, seed, number, budget), ())
-    ctx = _numbered(scenario, seed, number, mutant, budget, where)
+    ctx = _make_context(scenario, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = _complete(ctx, DEFAULT if where is not None else select(scenario.mutant(mutant), nemesis))
     return Generated(schedule, tuple(ctx.used))
@@ -111,7 +111,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
         for number in range(50):
-            ctx = _numbered(scenario, 0, number, mutant, None, None)
+            ctx = _make_context(scenario, 0, number, mutant, None, None)
             _complete(ctx, select(owner, each.name))
             if each.name in ctx.used:
                 break
@@ -120,7 +120,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
             raise ScenarioError(f"the nemesis {each.name} does not apply to {scenario.label()}: {why}")
 
 
-def _numbered(
+def _make_context(
     scenario: type[Scenario], seed: int, number: int, mutant: str | None, budget: str | None, where: Sequence[Crossing] | None
 ) -> Context:
     def selects(key: str, count: int) -> bool:
@@ -151,21 +151,21 @@ class Traits(NamedTuple):
     """The optional default nemeses that a `Draft` uses if they apply."""
 
     sleepy: bool = False
-    """`leader-pause`."""
+    """Use the `leader-pause` nemesis."""
     limping: bool = False
-    """`slow-disk`."""
+    """Use the `slow-disk` nemesis."""
     straggling: bool = False
-    """`late-messages`."""
+    """Use the `late-messages` nemesis."""
     relapses: bool = False
-    """`double-crash`."""
+    """Use the `double-crash` nemesis."""
     once: bool = False
-    """`single-failover`."""
+    """Use the `single-failover` nemesis."""
     partial: bool = False
-    """`partial-broadcasts` and `quorum-contention`."""
+    """Use the `partial-broadcasts` and `quorum-contention` nemeses."""
     rivals: bool = False
-    """`stale-leader`."""
+    """Use the `stale-leader` nemesis."""
     bridged: bool = False
-    """`bridge-restart`."""
+    """Use the `bridge-restart` nemesis."""
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
@@ -227,7 +227,7 @@ def contended(scenario: type[Scenario], seed: int, *, mutant: str | None = None,
 
 # -- calibration, cached per scenario ---------------------------------------------------------------
 
-_censuses: WeakKeyDictionary[type[Scenario], tuple[Crossing, ...]] = WeakKeyDictionary()
+_injection_points: WeakKeyDictionary[type[Scenario], tuple[Crossing, ...]] = WeakKeyDictionary()
 _replacements: WeakKeyDictionary[type[Scenario], Replacement | None] = WeakKeyDictionary()
 
 
@@ -236,12 +236,12 @@ def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False
 
     `stop` is called before each run.  The result is cached unless it was stopped.
     """
-    found = _censuses.get(scenario)
+    found = _injection_points.get(scenario)
     if found is None:
         schedules = (generate(scenario, 0, number, where=()) for number in range(RUNS))
         found = watch(scenario, takewhile(lambda _schedule: not stop(), schedules))
         if not stop():
-            _censuses[scenario] = found
+            _injection_points[scenario] = found
     return found
 
 

@@ -1,11 +1,11 @@
-"""Every state of a small system, instead of some of its runs.
+"""Exhaustive model checking: visit every state of a small system.
 
-Chance finds what many schedules reach.  What needs a read within two milliseconds of an election it hardly ever finds.  A part that knows
-no clock, socket or disk, such as the core of a protocol, can be stepped by hand: in each state through everything that may happen next.
-With few hosts and bounds on what may happen there are so few states that all can be visited.
+Random schedules rarely hit a bug that needs, say, a read within two milliseconds of an election.  A component without clocks, sockets or
+disks, such as the core of a protocol, can instead be stepped through every possible transition.  With few hosts and bounded behaviour, all
+states can be visited.
 
-The search is breadth first, so that what leads to a wrong state is as short as possible.  Of each state it keeps a hash of 16 bytes, and
-the whole only of those that are farthest from the beginning.
+The search is breadth first, so the path to a violation is as short as possible.  It stores a 16-byte hash of each visited state, and keeps
+whole states only for the frontier.
 """
 
 from __future__ import annotations
@@ -25,40 +25,46 @@ __all__ = ["MOST", "StateError", "StateSpace", "Visited", "visit"]
 State = TypeVar("State")
 
 MOST = 1_000_000
-"""States after which a search gives up: a minute or two, and a few hundred MB."""
+"""The default limit on the number of states.  Reaching it takes a minute or two and a few hundred MB."""
 
 EVERY = 1000
-"""Steps between two looks at `stop`."""
+"""The number of transitions between two calls of `stop`."""
 
 
 class StateError(ValueError):
-    """Something cannot be a state: says what, and what can."""
+    """A state contains a value that cannot be hashed for comparison."""
 
 
 class StateSpace(Generic[State]):
-    """A system whose states can be visited; subclass it.
+    """Base class for a system whose states can be enumerated.
 
-    A state is an immutable value, as a message is: numbers, texts, tuples, frozen structs or dataclasses.  All methods are pure functions,
-    and give the same in the same order each time.
+    A state is an immutable value made of numbers, strings, tuples, and frozen structs or dataclasses.  All methods must be pure and
+    deterministic, including the order of their results.
     """
 
     def initial(self) -> State:
-        """Where it begins."""
+        """Return the initial state."""
         raise NotImplementedError
 
     def steps(self, state: State) -> Iterable[tuple[str, State]]:
-        """Everything that may happen next: what it is, in words, and the state after it."""
+        """Yield a description and the next state for each transition that is possible in `state`."""
         raise NotImplementedError
 
     def wrong(self, state: State) -> str:
-        """What is wrong with a state, as a sentence; empty if nothing is."""
+        """Return a sentence that describes the invariant that `state` violates, or an empty string."""
         raise NotImplementedError
 
 
 class Visited(msgspec.Struct, frozen=True):
-    """What a search found: different states, steps between them, the most steps that it takes to get to any of them.
+    """The result of an exhaustive search.
 
-    `complete` is true if there are no others.  `wrong` says what is wrong with one of them, and `path` what led there.
+    Attributes:
+        states: The number of distinct states visited.
+        steps: The number of transitions taken.
+        depth: The greatest distance of a visited state from the initial state.
+        complete: True if all reachable states were visited.
+        wrong: The violation that was found, or an empty string.
+        path: The descriptions of the transitions that lead to the violation.
     """
 
     states: int
@@ -70,7 +76,7 @@ class Visited(msgspec.Struct, frozen=True):
 
     @property
     def status(self) -> Status:
-        """Invalid if a state is wrong; unknown if not all were visited."""
+        """Invalid if a violation was found, valid if the search was complete, and unknown otherwise."""
         return Status.INVALID if self.wrong else Status.VALID if self.complete else Status.UNKNOWN
 
 
@@ -81,12 +87,18 @@ def visit(
     stop: Callable[[], bool] = lambda: False,
     tell: Callable[[int, int], object] = lambda _states, _depth: None,
 ) -> Visited:
-    """Visit every state, at most so many, until one is wrong or `stop` says so.  `tell` hears how many there were, and how deep.
+    """Search a state space breadth first, up to the first violation.
 
-    Cost: the space's own, and 3 microseconds for each step; 120 bytes for each state.
+    Cost, besides the space's own methods: 3 microseconds per transition and 120 bytes per state.
+
+    Args:
+        space: The system to check.
+        most: The maximum number of states to visit.
+        stop: Called periodically.  The search ends if it returns True.
+        tell: Called periodically with the number of states and the current depth.
 
     Raises:
-        StateError: a state is, or holds, something that cannot be compared.
+        StateError: A state contains a value of an unsupported type.
     """
     first = space.initial()
     seen = {_key(first)}
@@ -132,7 +144,7 @@ def _key(state: object) -> bytes:
 
 
 def _path(space: StateSpace[State], before: array[int], places: array[int]) -> tuple[str, ...]:
-    """What led to the last state: the steps are taken again, since keeping them all would take more than all the rest."""
+    """Return the path to the last visited state.  Its transitions are replayed, because storing all descriptions takes too much memory."""
     turns: list[int] = []
     number = len(before) - 1
     while number > 0:
@@ -140,6 +152,6 @@ def _path(space: StateSpace[State], before: array[int], places: array[int]) -> t
         number = before[number]
     state, path = space.initial(), []
     for place in reversed(turns):
-        said, state = next(islice(space.steps(state), place, None))
-        path.append(said)
+        description, state = next(islice(space.steps(state), place, None))
+        path.append(description)
     return tuple(path)

@@ -1,7 +1,7 @@
-"""Batches: schedules of a campaign that one process runs in a row, and what it says of them.
+"""Batches: ranges of a campaign's schedules that one process runs, and their results.
 
-The n-th schedule depends on the seed and on n only, so it does not matter which process runs which, in what order, or whether one that died
-has its batch run again by another.  All of this can be sent to other processes and other machines.
+Schedule n depends only on the seed and on n.  So any process can run any batch in any order, and can repeat the batch of a process that
+died.  All types here can be sent to other processes and machines.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ __all__ = ["Batch", "Campaign", "Failed", "run_batch", "run_for_parent"]
 
 
 class Campaign(NamedTuple):
-    """What another process needs to know to take part.  `judging` is the limit in seconds, unless its environment sets another."""
+    """The parameters that a worker process needs to run a campaign's schedules.
+
+    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.
+    """
 
     scenario: str
     seed: int
@@ -41,7 +44,7 @@ class Campaign(NamedTuple):
 
 
 class Failed(msgspec.Struct, frozen=True):
-    """A schedule that failed: `schedule` is the file that replays it."""
+    """A failure in a campaign.  `schedule` is the content of the file that replays it."""
 
     number: int
     property: str
@@ -52,10 +55,17 @@ class Failed(msgspec.Struct, frozen=True):
 
 
 class Batch(msgspec.Struct):
-    """What one process counted: a tally for each schedule, from `first` on, in order; and where its time went (see `profiler.py`).
+    """The results of one batch.
 
-    If it was `stopped` the last of them was not judged to its end.  `sources` identifies the code that ran, and `code` is the scenario's
-    own digest.  `worker` is the address of the dask worker, if one ran the batch.
+    Attributes:
+        first: The number of the first schedule.
+        tallies: The statistics of each schedule, in order.
+        failures: The schedules that failed.
+        found: Profiler samples by function.  See `profiler.py`.
+        stopped: True if the check of the last schedule was interrupted.
+        sources: The digests of the modules that ran.
+        code: The digest of the scenario's code.
+        worker: The address of the dask worker, if one ran the batch.
     """
 
     first: int
@@ -69,11 +79,11 @@ class Batch(msgspec.Struct):
 
 
 def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
-    """Run schedules `first` to `examples - 1`, whatever fails, unless somebody asks to stop.
+    """Run schedules `first` to `examples - 1`.  Continue after failures, and end early only on a stop request.
 
     Raises:
-        UnknownScenarioError: this process cannot load the scenario.
-        AuthorError: a property or a fault failed to do its work.
+        UnknownScenarioError: This process cannot load the scenario.
+        AuthorError: A property or a fault raised an exception.
     """
     scenario = _scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
@@ -85,7 +95,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         if record.failure is not None:
             batch.failures.append(_failed(scenario, number, record))
 
-    while (begin := first + len(batch.tallies)) < examples and not watching.stop():  # a search ends with the first that fails
+    while (begin := first + len(batch.tallies)) < examples and not watching.stop():  # `search` returns at each failure
         search(
             scenario,
             seed=campaign.seed,
@@ -103,9 +113,10 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
 
 
 def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
-    """`run_batch` in a process that does nothing else: no later search for garbage looks at what the first batch has loaded.
+    """Run a batch in a dedicated worker process, with a time limit for checks and with profiling.
 
-    Judging that takes too long is ended in silence, since whoever asked tells what each process is at.
+    Slow checks print nothing here, because the parent reports progress.  After the first batch, loaded objects are frozen so that later
+    garbage collections skip them.
     """
     patience, sampler = Patience(lambda _line: None, limit=longest(campaign.judging)), Sampler()
     loaded = _loaded_sources()

@@ -1,13 +1,11 @@
-"""Judging a run takes no longer than a minute, says after a few seconds what it is at, and ends when somebody presses Ctrl-C.
+"""Limit the time of a property check, report its progress, and let Ctrl-C interrupt it.
 
-Whether a history is linearizable can take longer to find out than anybody has time for, and a property of somebody's own may not end at
-all.  A judgement that is ended leaves its property `unknown`, with the reason, and exploring goes on.  Nothing that is decided depends
-on the time.
+A linearizability check can take exponential time, and a user's property may never finish.  An interrupted check gives the verdict `unknown`
+with a reason, and exploration continues.  The time limit never changes a valid or invalid verdict into the other.
 
-Searches say several times a second that they go on.  With `ticking` (`explore/campaign/sampling_timer.py`) that is not relied on: the time
-is looked at
-also in the middle of a slow step of somebody's specification, and `Interrupted` is raised there.  Without it, as in pytest, where the
-alarm belongs to others, in other threads and on Windows, only searches are looked at.  **What this cannot end** is a single call into C.
+Killpoint's own searches poll the limit several times a second.  Inside `ticking` (`sampling_timer.py`), a signal also polls it, and can
+raise `Interrupted` in the middle of a user's slow specification.  The signal is not used under pytest, outside the main thread or on
+Windows.  A single long call into C cannot be interrupted.
 """
 
 from __future__ import annotations
@@ -25,35 +23,37 @@ from .sampling_timer import TICK
 __all__ = ["BRIEF", "LONGEST", "Patience", "listening", "longest", "seconds_in"]
 
 LONGEST = 60.0
-"""Seconds of real time that judging one run by one property may take."""
+"""The default time limit for checking one property on one run, in seconds of real time."""
 
 BRIEF = 10.0
-"""The same where exploring has only a minute, which one hard history must not use up."""
+"""The time limit when the whole exploration has only a minute, so that one hard history cannot use it up."""
 
 MOST = 10.0
-"""Seconds between two words on what is being judged."""
+"""The maximum number of seconds between two progress messages."""
 
 GRACE = 1.0
-"""Seconds that a judgement may go on when somebody has asked to stop: nearly all are over by then, and their verdict is worth having."""
+"""Seconds that a check may run before a stop request interrupts it.  Nearly all checks finish sooner, so their verdicts are kept."""
 
 AGAIN = 5.0
-"""Seconds after which whoever goes on in spite of it is interrupted again; clearing away a large search may take some."""
+"""Seconds until a check that continues after `Interrupted` is interrupted again.  Freeing a large search can take a few."""
 
 
 def longest(usual: float = LONGEST) -> float:
-    """How many seconds a judgement may take: `KILLPOINT_JUDGING`, where 0 stands for no limit, or else `usual`.
+    """Return the time limit of one check in seconds, from `KILLPOINT_JUDGING` or `usual`.  A value of 0 gives infinity.
 
     Raises:
-        ValueError: that is no number of seconds.
+        ValueError: The variable is not a non-negative number.
     """
     return seconds_in("KILLPOINT_JUDGING", usual, "judging a run may take") or float("inf")
 
 
 def seconds_in(variable: str, usual: float, what: str) -> float:
-    """The seconds in a variable of the environment, or as many as usual; `what` says what they are.
+    """Read a number of seconds from an environment variable, or return `usual` if it is unset.
+
+    `what` describes the setting in the error message.
 
     Raises:
-        ValueError: it holds something else.
+        ValueError: The variable is not a non-negative number.
     """
     given = os.environ.get(variable, "")
     try:
@@ -66,7 +66,10 @@ def seconds_in(variable: str, usual: float, what: str) -> float:
 
 
 class Patience:
-    """Tells what is being judged when that takes longer than `seconds`, and again at times that grow; ends it after `limit` seconds."""
+    """A listener that reports slow checks and interrupts them after `limit` seconds.
+
+    It first calls `tell` with a progress line after `seconds`, and then at growing intervals.
+    """
 
     def __init__(
         self,
@@ -80,47 +83,47 @@ class Patience:
         self._seconds = seconds
         self._limit = limit
         self._clock = clock
-        self._judged: list[Callable[[], str]] = []
+        self._active_checks: list[Callable[[], str]] = []
         self._since = self._due = self._next = 0.0
 
     @property
     def tells(self) -> bool:
-        """Whether something has been judged for so long that it is told."""
-        return bool(self._judged) and self._clock() - self._since >= self._seconds
+        """True if the current check has run long enough for its progress to be reported."""
+        return bool(self._active_checks) and self._clock() - self._since >= self._seconds
 
     def begun(self, told: Callable[[], str]) -> None:
-        """A judgement begins, or a part of one."""
-        self._judged.append(told)
-        if len(self._judged) == 1:
+        """Record the start of a check, or of a nested part of one.  `told` returns a description of its progress."""
+        self._active_checks.append(told)
+        if len(self._active_checks) == 1:
             self._since = self._next = self._clock()
             self._due = self._since + self._seconds
 
     def ended(self) -> None:
-        """It is over."""
-        self._judged.pop()
+        """Record the end of the innermost check."""
+        self._active_checks.pop()
 
     def goes_on(self) -> None:
-        """It is not decided yet.
+        """Report the progress of the current check if a report is due, and enforce the time limit.
 
         Raises:
-            Interrupted: it has taken too long, or somebody has asked to stop.
+            Interrupted: The time limit has passed, or a stop was requested.
         """
-        if not self._judged:
+        if not self._active_checks:
             return
         now = self._clock()
         passed = now - self._since
         if now >= self._due:
             self._due += min(passed, MOST)
-            self._tell(f"judging for {passed:.0f} s: {self._judged[-1]()}")
+            self._tell(f"judging for {passed:.0f} s: {self._active_checks[-1]()}")
         if now < self._next:
             return
-        why = self._why_end(passed)
+        why = self._interrupt_reason(passed)
         if why:
             self._next = now + AGAIN
             raise Interrupted(why)
 
-    def _why_end(self, passed: float) -> str:
-        """Why a judgement is to end that has taken so many seconds; empty if it may go on."""
+    def _interrupt_reason(self, passed: float) -> str:
+        """Return the reason to interrupt a check that has run for `passed` seconds, or an empty string."""
         if passed >= self._limit:
             return f"not decided within {self._limit:g} s, which depends on the machine (KILLPOINT_JUDGING sets another limit)"
         if passed >= GRACE and watching.stop():
@@ -129,20 +132,20 @@ class Patience:
         return ""
 
     def look(self, frame: FrameType | None) -> None:
-        """Look at the time, wherever the interpreter is.
+        """Enforce the time limit from a timer signal.  `frame` is the frame that the signal interrupted.
 
         Raises:
-            Interrupted: see `goes_on`.
+            Interrupted: The time limit has passed, or a stop was requested.
         """
         if frame is None or frame.f_code not in _BOOKKEEPING:
             self.goes_on()
-        if not self._judged:
-            self._look_at_feeding(frame)
+        if not self._active_checks:
+            self._limit_monitor_time(frame)
 
-    def _look_at_feeding(self, frame: FrameType | None) -> None:
-        """See to it that no property takes too long for the events of a run, in all.
+    def _limit_monitor_time(self, frame: FrameType | None) -> None:
+        """Limit the total time that a property's monitor spends in `feed` during one run.
 
-        There may be very many, which nobody could announce one by one.  So the time is counted in looks that find one being fed.
+        Timing every event would be too slow.  So the time is estimated from the number of timer signals that arrive inside `feed`.
         """
         inner = None
         while frame is not None and frame.f_code is not Chronicle.record.__code__:
@@ -151,7 +154,7 @@ class Patience:
             return
         looks, place = frame.f_locals["self"].looks, frame.f_locals["place"]
         looks[place] += 1
-        why = self._why_end(looks[place] * TICK)
+        why = self._interrupt_reason(looks[place] * TICK)
         if why:
             looks[place] -= round(AGAIN / TICK)
             raise Interrupted(why)
@@ -160,12 +163,12 @@ class Patience:
 _BOOKKEEPING = tuple(
     method.__code__ for method in (Patience.begun, Patience.ended, Patience.goes_on, Judgement.__enter__, Judgement.__exit__)
 )
-"""Where an exception would leave a judgement open that is over."""
+"""Code that must not be interrupted, because an exception there would leave a finished check on the stack."""
 
 
 @contextmanager
 def listening(patience: Patience) -> Iterator[None]:
-    """While entered, it hears of all judgements."""
+    """Install `patience` as the listener for all checks inside the block."""
     before, watching.listener = watching.listener, patience
     watching.stopped = False
     try:

@@ -1,11 +1,13 @@
-"""How much is new: whether a campaign still meets situations that it has not met before.
+"""Measure whether a campaign still reaches new situations.
 
-"No failure in 300 schedules" says little if each of them was the first of its kind, and more if for a long time none was.  It never says
-all: what is new in the timing only is no new situation.
+"No failure in 300 schedules" means more if the later schedules reached nothing new.  This is only a hint, because runs that differ only in
+timing count as the same.
 
-A situation is what the counts of a run tell apart: kinds of fault that struck in some phase, alone and in pairs, how operations ended and
-about how often, and about how often each boundary was crossed (by powers of two: a disk that is synced a hundred times is another
-situation than one that is synced once).
+A situation is one of:
+
+- a fault kind injected in a phase, or a pair of those
+- an operation, an outcome, and its count rounded to a power of two
+- an injection point, and its number of hits rounded to a power of two
 """
 
 from __future__ import annotations
@@ -20,40 +22,39 @@ __all__ = ["Novelty", "situations"]
 
 
 def situations(tally: Tally) -> Iterator[tuple[object, ...]]:
-    """The situations of the run, or runs, that a tally counts."""
-    blows = sorted((kind, phase) for kind, phases in tally.struck.items() for phase, number in phases.items() if number)
+    """Yield the situations that occur in the runs of a tally."""
+    injected = sorted((kind, phase) for kind, phases in tally.struck.items() for phase, number in phases.items() if number)
     for size in (1, 2):
-        yield from combinations(blows, size)
+        yield from combinations(injected, size)
     for function, outcomes in tally.operations.items():
         yield from ((function, outcome, number.bit_length()) for outcome, number in outcomes.items() if number)
     yield from ((boundary, number.bit_length()) for boundary, number in tally.boundaries.items() if number)
 
 
 class Novelty:
-    """What each schedule of a campaign met first."""
+    """The number of new situations that each schedule of a campaign reached."""
 
     def __init__(self) -> None:
-        self._met: set[tuple[object, ...]] = set()
-        self._new: list[int] = []
-        """By schedule, in order."""
+        self._seen: set[tuple[object, ...]] = set()
+        self._new_per_schedule: list[int] = []
 
     def add(self, tally: Tally) -> int:
-        """Count the next schedule; how many of its situations are new."""
-        before = len(self._met)
-        self._met.update(situations(tally))
-        self._new.append(len(self._met) - before)
-        return self._new[-1]
+        """Record the next schedule, and return the number of its situations that are new."""
+        before = len(self._seen)
+        self._seen.update(situations(tally))
+        self._new_per_schedule.append(len(self._seen) - before)
+        return self._new_per_schedule[-1]
 
     @property
     def lately(self) -> tuple[int, int]:
-        """The later half of the schedules: how many those are, and how many of them met something new."""
-        later = self._new[len(self._new) // 2 :]
+        """The number of schedules in the second half of the campaign, and how many of them reached a new situation."""
+        later = self._new_per_schedule[len(self._new_per_schedule) // 2 :]
         return len(later), sum(new > 0 for new in later)
 
     def __str__(self) -> str:
-        """One sentence for people; empty before there is anything to compare."""
+        """Return a one-sentence summary, or an empty string if there are too few schedules."""
         schedules, fresh = self.lately
-        if schedules < 2:  # one has nothing before it
+        if schedules < 2:
             return ""
         met = "met a situation that none before had (faults by phase, in pairs; how operations ended)"
         return f"{counted(fresh, 'schedule') if fresh else 'None'} of the last {schedules:,} {met}."

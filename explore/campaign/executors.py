@@ -1,8 +1,7 @@
-"""Pools of processes that run batches: of this machine, or of a dask.distributed cluster.
+"""Process pools that run batches, on this machine or on a dask.distributed cluster.
 
-Both are `concurrent.futures.Executor`, and what they run is the same function.  Simulations need a process each, since they replace clocks
-and files of the whole interpreter while they run, so each thread of a cluster's worker runs its batches in a child process.  A child
-serves one campaign only, because it keeps the modules that it has imported.
+Both use `concurrent.futures.Executor`.  A simulation replaces the clocks and files of its whole interpreter, so each thread of a dask
+worker runs its batches in a child process.  A child serves only one campaign, because it keeps the modules that it has imported.
 """
 
 from __future__ import annotations
@@ -36,14 +35,18 @@ __all__ = ["Pool", "PoolError", "cluster", "processes"]
 
 
 class PoolError(ValueError):
-    """A pool cannot be used: says why."""
+    """A pool cannot be started, or one of its workers cannot take part in the campaign."""
 
 
 class Pool(msgspec.Struct):
-    """Somewhere to run batches: `size` at a time, with `run`, which takes what `run_batch` takes.
+    """An executor for batches.
 
-    `end` has batches end after the run that they are at; None where nobody can.  Pass every batch to `check` before using it:
-    it raises PoolError if the batch came from different code.
+    Attributes:
+        executor: Accepts the batches.
+        size: The number of batches that can run at once.
+        run: The function to submit.  It takes the arguments of `run_batch`.
+        end: Makes all batches stop after their current run.  None if the pool does not support that.
+        check: Raises `PoolError` if a batch was produced by different code.  If it is set, call it on every batch.
     """
 
     executor: Executor
@@ -55,13 +58,13 @@ class Pool(msgspec.Struct):
 
 @contextmanager
 def processes(number: int) -> Iterator[Pool]:
-    """Processes of this machine, started anew, so that nothing that this one did is in them.  Cost: a second, and 80 MB for each.
+    """Start a pool of local processes.  They are spawned, so they inherit no Python state.  Cost: a second, and 80 MB per process.
 
-    When this is left they end after the run that they are at.
+    When the block ends, each process exits after its current run.
     """
     context = get_context("spawn")
     ended, end = context.Pipe(duplex=False)
-    executor = ProcessPoolExecutor(number, context, _follow, (ended,))
+    executor = ProcessPoolExecutor(number, context, _watch_parent, (ended,))
     try:
         yield Pool(executor, number, run_for_parent, end.close)
     finally:
@@ -70,8 +73,8 @@ def processes(number: int) -> Iterator[Pool]:
         ended.close()
 
 
-def _follow(ended: Connection) -> None:
-    """Stop when the other end of the pipe is closed.  Who asked may also be killed, and nobody else would end this process then."""
+def _watch_parent(ended: Connection) -> None:
+    """Start a thread that requests a stop when the parent closes the pipe, and that exits this process if the parent dies."""
     parent, stopped = parent_process(), threading.Event()
     watching.stop = stopped.is_set
 
@@ -109,7 +112,7 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
         UnknownScenarioError: this process cannot load the scenario.
     """
     try:
-        distributed: Any = import_module("distributed")  # an extra, without types
+        distributed: Any = import_module("distributed")  # an optional dependency without type annotations
     except ImportError:
         raise PoolError("a cluster needs dask.distributed, which is not installed: pip install 'killpoint[dask]'") from None
     code = find_scenario(campaign.scenario).mutant(campaign.mutant).code_digest()
@@ -161,7 +164,7 @@ def _require_same_code(local: LocalSources, scenario: str, code: str, batch: Bat
 CHILDREN = 2
 """Child processes that each thread of a worker keeps, so that two campaigns can share a cluster without restarting each other's."""
 
-_own = threading.local()
+_thread_state = threading.local()
 
 
 def _run_on_worker(job: _Job, campaign: Campaign, first: int, examples: int) -> Batch:
@@ -185,7 +188,7 @@ def _run_on_worker(job: _Job, campaign: Campaign, first: int, examples: int) -> 
 
 def _child_for(job: _Job) -> Popen[bytes]:
     """Return this thread's child process for the job.  Start one if needed, and end the least recently used beyond `CHILDREN`."""
-    children: dict[str, Popen[bytes]] = vars(_own).setdefault("children", {})
+    children: dict[str, Popen[bytes]] = vars(_thread_state).setdefault("children", {})
     child = children.pop(job.token, None)
     if child is None or child.poll() is not None:
         command = [sys.executable, "-m", f"{__package__}.worker", job.folder]

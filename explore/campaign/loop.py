@@ -1,7 +1,6 @@
-"""A campaign: schedule after schedule of one seed, until one fails or enough have passed.
+"""The campaign loop: run the numbered schedules of a seed until one fails or all have passed.
 
-The n-th schedule depends on the seed and on n only, so a campaign that was interrupted goes on where it stopped, and two halves of one
-can run on two machines.
+Schedule n depends only on the seed and on n.  So an interrupted campaign can resume, and a campaign can be split between machines.
 """
 
 from __future__ import annotations
@@ -36,11 +35,12 @@ def search(
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Record | None:
-    """Run schedules `first` to `examples - 1`; the first failing record, or None.
+    """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
-    `each` is told of every finished run, the failing one included; `stop` is asked before every run.
+    `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
+    search by returning True.
     """
-    rebind_imported_names()  # while the collector still sees what modules hold
+    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
     with settled():
         for number in range(first, examples):

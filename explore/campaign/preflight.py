@@ -1,7 +1,4 @@
-"""What a campaign would try in vain, whatever the schedule: kinds of fault that cannot strike, and `Progress` with nothing to look at.
-
-It is said before the campaign.
-"""
+"""Warn before a campaign about faults that can never be injected and properties that can never fail."""
 
 from __future__ import annotations
 
@@ -15,17 +12,17 @@ ALONE = {
     "disk-swap": "a disk is swapped with another host's; disk-loss gives it an empty one",
     "remove-host": "nothing would be left; kill and power-loss take it away for a while",
 }
-"""Kinds that need a second host, and what would strike instead."""
+"""The fault kinds that need a second host, each with an explanation that suggests alternatives."""
 
 
 def pointless(scenario: type[Scenario]) -> list[str]:
-    """A sentence for each."""
+    """Return a warning for each fault kind that needs a second host and has none, and for `Progress` without a final operation."""
     lines = []
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
         lines += [f"{kind} cannot strike, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
-    looks = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
-    if looks and not any(operation.final for operation in scenario.operations().values()):
+    checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
+    if checks_progress and not any(operation.final for operation in scenario.operations().values()):
         what = "it looks at what is called after all faults have ended, and nothing is"
         lines.append(f"Progress cannot fail: {what}; give {scenario.label()} an @operation(final=True)")
     return lines

@@ -1,6 +1,6 @@
-"""Where real time goes: which function the main thread is found in, ten times a second.
+"""A small sampling profiler that explains a slow campaign.
 
-This is what a sampling profiler does, with one question only: is it the system that is slow, judging it, or simulating it?
+Ten times a second, it attributes the main thread to a function of the system under test, to checking, to the simulator or to exploration.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from ...sim.frames import is_program
 __all__ = ["Sampler", "why_slow"]
 
 SLOW, LONG = 5.0, 5.0
-"""Schedules per second and process below which people ask why, once it has taken so many seconds."""
+"""A campaign is slow if it runs fewer than `SLOW` schedules per second and process, measured over at least `LONG` seconds."""
 
 MOST = 0.1
-"""Shares of the time that are worth telling."""
+"""The smallest share of the time that is reported."""
 
 SIMULATION = "the simulation itself"
 
@@ -34,32 +34,35 @@ _PARTS = {
 
 
 class Sampler:
-    """Counts where the main thread is; `each` is told every time."""
+    """A counter of profiler samples by location.  `each` is called with the location of every sample."""
 
     def __init__(self, each: Callable[[str], None] = lambda _place: None) -> None:
         self.found: Counter[str] = Counter()
         self._each = each
 
     def look(self, frame: FrameType | None) -> None:
-        """It is executing this frame."""
+        """Record one sample of the frame that is being executed."""
         place = _place(frame)
         self.found[place] += 1
         self._each(place)
 
 
 def why_slow(schedules: int, seconds: float, found: Mapping[str, int]) -> str:
-    """`0.1 schedules a second: 98 % of the time went to serve (store.py)`, if there were so few; `seconds` are those of all processes."""
-    looks = sum(found.values())
-    if not looks or seconds < LONG or schedules >= SLOW * seconds:
+    """Return a sentence that shows where a slow campaign spent its time, or an empty string if it was not slow.
+
+    `seconds` is the total over all processes, and `found` holds the samples by location.
+    """
+    samples = sum(found.values())
+    if not samples or seconds < LONG or schedules >= SLOW * seconds:
         return ""
-    shares = sorted(((number / looks, place) for place, number in found.items()), reverse=True)
-    told = [f"{100 * share:.0f} % to {place}" for share, place in shares[:3] if share >= MOST]
-    where = ", ".join(told).replace(" % to ", " % of the time went to ", 1)
+    shares = sorted(((number / samples, place) for place, number in found.items()), reverse=True)
+    parts = [f"{100 * share:.0f} % to {place}" for share, place in shares[:3] if share >= MOST]
+    where = ", ".join(parts).replace(" % to ", " % of the time went to ", 1)
     return f"{schedules / seconds:.1f} schedules a second{f': {where}' if where else ''}."
 
 
 def _place(frame: FrameType | None) -> str:
-    """The function of a program that is being executed, if need be in a library that it calls; or what Killpoint does."""
+    """Return the location to charge for a sample: the innermost function of the user's code, or a part of Killpoint."""
     library = ""
     while frame is not None:
         code = frame.f_code
@@ -77,7 +80,7 @@ def _place(frame: FrameType | None) -> str:
 
 @cache
 def _part(filename: str) -> str | None:
-    """What a part of Killpoint is there for; empty for the systems that come with it, None for what is none of its files."""
+    """Return the label of a Killpoint source file: an empty string for a bundled system, and None for a file outside Killpoint."""
     name = filename.replace("\\", "/")
     for root in _ROOTS:
         if name.startswith(root):

@@ -1,6 +1,6 @@
-"""Failures that were saved before, run once more: who has changed a system wants to know first whether what was wrong still is.
+"""Replay saved failures before a campaign, so that the user learns first whether known bugs are fixed.
 
-They are runs beside the campaign: no schedule of a seed has another number because of them.
+These runs are separate from the campaign and do not change the numbers of its schedules.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ __all__ = ["Saved", "applies_under", "saved_failures"]
 
 
 class Saved(msgspec.Struct, frozen=True):
-    """A schedule that was saved because it failed, and how it runs now.  `stale` is the result of `stale_warning`."""
+    """A saved failure and the record of its replay.  `stale` is the result of `stale_warning`."""
 
     path: Path
     record: Record
@@ -41,11 +41,11 @@ class Saved(msgspec.Struct, frozen=True):
 
     @property
     def shrunk(self) -> bool:
-        """Whether its shrinking had come to an end."""
+        """False if the file was saved before shrinking finished."""
         return not self.path.name.endswith(UNSHRUNK)
 
     def lines(self) -> list[str]:
-        """What to show of one that fails still."""
+        """Return the report lines for a saved failure that still fails."""
         schedule = self.record.schedule
         size = counted(len(schedule.actions), "action")
         return [
@@ -72,10 +72,10 @@ def saved_failures(
     budget: str | None = None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Iterator[Saved]:
-    """Run the schedules in a folder that are of this scenario, with this mutant and budget, by name of their files.
+    """Replay the schedules in `folder` that match the scenario, mutant and budget, in order of file name.
 
-    A file that holds something else, or a schedule of the scenario as it was before it was changed, is passed over; so is one that has none
-    of the faults that were chosen for the scenario, if any were.  `stop` is asked before each run.
+    Skip files that are not schedules or no longer fit the scenario.  If the user selected fault kinds, skip schedules that inject only
+    other kinds.  `stop` is called before each run.
     """
     chosen = {kind for kind, _ in scenario.faults} if getattr(scenario, "chosen_faults", False) else None
     for path in sorted(folder.glob("*.json")):

@@ -1,16 +1,14 @@
-"""Results of a campaign in one SQLite file: what was run, what was counted, what failed.
+"""Store the results of a campaign in one SQLite file.
 
-Each batch is one transaction, so whatever ends the process leaves a file with whole batches, and the campaign goes on with what is missing.
+Each batch is one transaction.  So the file holds only whole batches after a crash, and the campaign can resume with the missing ones.
 Several processes may write to one file.  Version 1 has these tables:
 
-============  ==========================================================================================================
-`campaign`    one row: scenario, mutant, budget and faults as they were given, and the digest of the scenario's code
-`nemesis`     one row: the names given to `--nemesis`; the table exists only if there were any
-`counts`      by seed, the merged `Tally` as JSON
-`done`        by seed, which schedules were run: from `first` on so many
-`failures`    by seed and number: property, kind of evidence, reason, number of actions, and the file that replays it
-`sources`     by module name, the file and digest of the code that produced the results (`sources.py`); older files lack it
-============  ==========================================================================================================
+- `campaign`: one row with the scenario, mutant, budget, faults, and the digest of the scenario's code
+- `nemesis`, `persistence`: one row with the value of that option, or no table if the option was not given
+- `counts`: the merged `Tally` of each seed, as JSON
+- `done`: the ranges of schedules that were run for each seed
+- `failures`: the property, kind of evidence, reason, number of actions and schedule file of each failure
+- `sources`: the file and digest of each module that produced the results (see `sources.py`), absent in older files
 """
 
 from __future__ import annotations
@@ -45,40 +43,40 @@ SOURCES = "CREATE TABLE IF NOT EXISTS sources (module TEXT PRIMARY KEY, path TEX
 
 
 class ResultsError(ValueError):
-    """A file cannot be used for results: says why."""
+    """A results file cannot be read or written, or belongs to another campaign."""
 
 
 class Results:
-    """The file, for as long as it is entered."""
+    """An open results database.  Use it as a context manager to close it."""
 
     def __init__(self, path: Path) -> None:
-        """Open a file that is there.
+        """Open an existing results file.
 
         Raises:
-            ResultsError: it is not there, no file with results, damaged, or of a newer version.
+            ResultsError: The file is missing, damaged, not a results file, or of an unsupported version.
         """
         if not path.is_file():
             raise ResultsError(f"there is no file {path}")
         self.path = path
-        self._base = sqlite3.connect(path, timeout=60.0)
+        self._db = sqlite3.connect(path, timeout=60.0)
         try:
             self._check()
-            row = self._base.execute("SELECT scenario, mutant, budget, faults, code FROM campaign").fetchone()
-            tables = [name for (name,) in self._base.execute("SELECT name FROM sqlite_master")]
-            self.nemesis: str | None = self._base.execute("SELECT names FROM nemesis").fetchone()[0] if "nemesis" in tables else None
-            model = self._base.execute("SELECT model FROM persistence").fetchone()[0] if "persistence" in tables else None
+            row = self._db.execute("SELECT scenario, mutant, budget, faults, code FROM campaign").fetchone()
+            tables = [name for (name,) in self._db.execute("SELECT name FROM sqlite_master")]
+            self.nemesis: str | None = self._db.execute("SELECT names FROM nemesis").fetchone()[0] if "nemesis" in tables else None
+            model = self._db.execute("SELECT model FROM persistence").fetchone()[0] if "persistence" in tables else None
             self.persistence: str | None = model
         except sqlite3.Error as error:
-            self._base.close()
+            self._db.close()
             raise ResultsError(f"{path} cannot be read as results of a campaign: {error}") from None
         except ResultsError:
-            self._base.close()
+            self._db.close()
             raise
         self.scenario, self.mutant, self.budget, self.faults, self.code = row
 
     def _check(self) -> None:
-        """Whether it is a file of ours, and of a version that we know."""
-        application, version = (self._base.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
+        """Raise `ResultsError` unless the file has Killpoint's application id and a supported version."""
+        application, version = (self._db.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
         if application != APPLICATION:
             raise ResultsError(f"{self.path} holds no results of a campaign: name another file, or one that is not there yet")
         if version != VERSION:
@@ -86,13 +84,13 @@ class Results:
 
     @classmethod
     def of(cls, path: Path, campaign: Campaign, code: str) -> Results:
-        """The file of a campaign, which is made if it is not there.  `code` is the digest of the scenario's code.
+        """Open the results file of a campaign, and create it if necessary.  `code` is the digest of the scenario's code.
 
         Raises:
-            ResultsError: it is that of another campaign, or of another version of the scenario; or it cannot be made.
+            ResultsError: The file belongs to another campaign or to other code, or cannot be created.
         """
         if not path.exists():
-            _make(path, campaign, code)
+            _create_database(path, campaign, code)
         results = cls(path)
         for what in ("scenario", "mutant", "budget", "faults", "nemesis", "persistence"):
             found, wanted = getattr(results, what), getattr(campaign, what)
@@ -118,58 +116,58 @@ class Results:
         self.close()
 
     def close(self) -> None:
-        """Let go of the file."""
-        self._base.close()
+        """Close the database connection."""
+        self._db.close()
 
     # -- writing ----------------------------------------------------------------------------------
 
     def add(self, seed: int, batch: Batch) -> None:
-        """Enter what a process has counted, all of it or nothing; a batch that is there already is left as it is.
+        """Store a batch in one transaction.  A batch that is already stored is ignored.
 
         Raises:
-            ResultsError: the batch ran other code than the earlier ones, or the file cannot be written to.  Earlier batches are kept.
+            ResultsError: The batch ran different code than earlier batches, or the file is not writable.  Earlier batches are kept.
         """
         try:
-            self._enter(seed, batch)
+            self._insert_batch(seed, batch)
         except sqlite3.Error as error:
             raise ResultsError(f"{self.path} cannot be written: {error}; once it can, the same command goes on") from None
 
-    def _enter(self, seed: int, batch: Batch) -> None:
-        with self._base:
-            self._base.execute("BEGIN IMMEDIATE")
-            new = self._base.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
+    def _insert_batch(self, seed: int, batch: Batch) -> None:
+        with self._db:
+            self._db.execute("BEGIN IMMEDIATE")
+            new = self._db.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
             if not new:
                 return
-            self._enter_sources(batch)
+            self._insert_sources(batch)
             tally = self.tally(seed)
             for one in batch.tallies:
                 tally.merge(one)
-            self._base.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, msgspec.json.encode(tally).decode()))
+            self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, msgspec.json.encode(tally).decode()))
             rows = [(seed, *msgspec.structs.astuple(failed)) for failed in batch.failures]
-            self._base.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+            self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
-    def _enter_sources(self, batch: Batch) -> None:
+    def _insert_sources(self, batch: Batch) -> None:
         """Record the code of a batch.  It differs from that of earlier ones if a file was edited while the campaign ran."""
         known = self.sources()
         changed = [name for name, source in batch.sources.items() if known.get(name, source).digest != source.digest]
         if changed or batch.code not in ("", self.code):
             what = changed[0] if changed else self.scenario
             raise ResultsError(f"{self.path} has results of other code, since {what} changed during the campaign: name another file")
-        self._base.execute(SOURCES)
+        self._db.execute(SOURCES)
         rows = [(name, source.path, source.digest) for name, source in batch.sources.items() if name not in known]
-        self._base.executemany("INSERT INTO sources VALUES (?, ?, ?)", rows)
+        self._db.executemany("INSERT INTO sources VALUES (?, ?, ?)", rows)
 
     # -- reading ----------------------------------------------------------------------------------
 
     def sources(self) -> dict[str, Source]:
         """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
-        if not self._base.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
+        if not self._db.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
             return {}
-        return {name: Source(path, digest) for name, path, digest in self._base.execute("SELECT module, path, digest FROM sources")}
+        return {name: Source(path, digest) for name, path, digest in self._db.execute("SELECT module, path, digest FROM sources")}
 
     def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
-        """The schedules from `first` to `examples - 1` that were not run yet, as (first, end) of at most `size` each."""
-        done = self._base.execute("SELECT first, first + schedules FROM done WHERE seed = ? ORDER BY first", (seed,)).fetchall()
+        """Yield the schedules from `first` to `examples - 1` that have not run yet, as half-open ranges of at most `size` schedules."""
+        done = self._db.execute("SELECT first, first + schedules FROM done WHERE seed = ? ORDER BY first", (seed,)).fetchall()
         for begin, end in [*done, (examples, examples)]:
             while first < min(begin, examples):
                 following = min(first + size, begin, examples)
@@ -178,24 +176,24 @@ class Results:
             first = max(first, end)
 
     def seeds(self) -> Mapping[int, int]:
-        """How many schedules of each seed were run."""
-        return dict(self._base.execute("SELECT seed, SUM(schedules) FROM done GROUP BY seed ORDER BY seed"))
+        """Return the number of completed schedules for each seed."""
+        return dict(self._db.execute("SELECT seed, SUM(schedules) FROM done GROUP BY seed ORDER BY seed"))
 
     def tally(self, seed: int | None = None) -> Tally:
-        """What was counted with a seed, or with all."""
+        """Return the merged statistics of one seed, or of all seeds if `seed` is None."""
         total = Tally()
-        for one, text in self._base.execute("SELECT seed, tally FROM counts ORDER BY seed"):
+        for one, text in self._db.execute("SELECT seed, tally FROM counts ORDER BY seed"):
             if seed in (None, one):
                 total.merge(msgspec.json.decode(text, type=Tally))
         return total
 
     def failures(self) -> Iterator[tuple[int, Failed]]:
-        """Every failure with its seed."""
-        for seed, *fields in self._base.execute("SELECT * FROM failures ORDER BY seed, number"):
+        """Yield each failure with its seed, ordered by seed and number."""
+        for seed, *fields in self._db.execute("SELECT * FROM failures ORDER BY seed, number"):
             yield seed, Failed(*fields)
 
     def report(self) -> CampaignReport:
-        """All of it, for people: the same in whatever order batches came."""
+        """Return the report of the whole campaign.  It does not depend on the order in which batches arrived."""
         tally = self.tally()
         tally.virtual_seconds = round(tally.virtual_seconds, 3)
         first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
@@ -214,8 +212,8 @@ class Results:
         return tuple(sorted(groups, key=lambda group: -group.times))
 
 
-def _make(path: Path, campaign: Campaign, code: str) -> None:
-    """Make a file that has its name once it is whole."""
+def _create_database(path: Path, campaign: Campaign, code: str) -> None:
+    """Create an empty results database under a temporary name, and rename it to `path`."""
     draft = path.with_name(f".{path.name}.new")
     try:
         draft.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
-"""Looking at the main thread ten times a second, wherever it is.
+"""Sample the main thread ten times a second with `SIGALRM`.
 
-A thread of its own could look, too.  But it would hold frames of host programs meanwhile, and so keep their objects alive for longer, by
-chance; and it could not raise an exception there.  A signal's handler runs in the main thread itself, between two steps.
+A sampling thread would hold frames of host programs, and so extend the lifetime of their objects at random.  It also could not raise an
+exception in the main thread.  A signal handler runs in the main thread itself, between two bytecode instructions.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from types import FrameType
 __all__ = ["TICK", "ticking"]
 
 TICK = 0.1
-"""Seconds between two looks."""
+"""Seconds between two samples."""
 
 
 @contextmanager
 def ticking(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
-    """While entered, these are called with the frame that is being executed; they may raise what is to be raised there.
+    """Call each of `looks` with the current frame every `TICK` seconds inside the block.  Their exceptions are raised in that frame.
 
-    They are not called in other threads than the main one, on Windows, nor where somebody else uses the alarm.
+    This does nothing outside the main thread, on Windows, or if `SIGALRM` already has a handler.
     """
     free = hasattr(signal, "setitimer") and signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
     if not free or threading.current_thread() is not threading.main_thread():

@@ -1,6 +1,7 @@
-"""A process that runs batches for a worker of a cluster: one line of JSON on standard input for each, and one on standard output.
+"""The child process that runs batches for a dask worker.
 
-It ends when its standard input does, which is when the worker has gone.
+It reads one line of JSON per batch from standard input, and writes one line to standard output.  It exits at the end of its input, so it
+does not outlive the worker.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from .batch import Campaign, run_for_parent
 
 
 def main(folder: str) -> None:
-    """Serve until nobody asks."""
+    """Run batches in `folder` until standard input is closed."""
     answers = os.fdopen(os.dup(1), "wb")
-    os.dup2(2, 1)  # what a module prints when it is imported is no answer
+    os.dup2(2, 1)  # keep the output of imported modules out of the protocol
     with suppress(OSError):  # without the caller's folder, the scenario is looked for in the worker's
         started_in = str(Path.cwd())
         os.chdir(folder)
@@ -29,8 +30,8 @@ def main(folder: str) -> None:
         campaign, first, examples = msgspec.json.decode(line, type=tuple[Campaign, int, int])
         try:
             answer = "", run_for_parent(campaign, first, examples)
-        except Exception as error:  # noqa: BLE001  # whatever it is, it is told
-            answer = str(error), None  # type: ignore[assignment]  # one or the other
+        except Exception as error:  # noqa: BLE001  # every error is reported to the parent
+            answer = str(error), None  # type: ignore[assignment]  # either an error or a batch
         answers.write(msgspec.json.encode(answer) + b"\n")
         answers.flush()
 

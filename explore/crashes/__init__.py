@@ -1,1 +1,1 @@
-"""A crash at every boundary of a run: planned like drills, run like any schedule, and cheap, since all begin alike."""
+"""Crash sweeps: crash a workload at every injection point.  The runs share a common prefix, which makes them cheap."""

@@ -1,6 +1,6 @@
-"""The run that all crashes have in common, which stops at every boundary and asks what to do there.
+"""The baseline run of a crash sweep, which asks a callback at every injection point whether to crash there.
 
-What a crash changes is what the same crash changes as an action of a schedule: `tests/explore/crashes` compares the digests.
+Such a crash has the same effect as the equivalent action of a schedule.  The tests in `tests/explore/crashes` compare the digests.
 """
 
 from __future__ import annotations
@@ -28,34 +28,34 @@ if TYPE_CHECKING:
 __all__ = ["AFTER", "Trunk"]
 
 AFTER = 1
-"""Calls of the workload that still come after a crash: whether the system works again shows in few, and each costs time."""
+"""The number of workload calls to make after a crash.  Few are needed to show that the system works again, and each costs time."""
 
 QUIET, LOOK = 0.6, 0.1
-"""Virtual seconds in which nothing is told or written, after which nothing more is waited for; and those between two looks."""
+"""A run has settled after `QUIET` virtual seconds without history events or disk operations.  It is polled every `LOOK` seconds."""
 
 
 class Trunk(Session):
-    """A session whose boundaries are asked about.  `ask` gets a point and its machine, and returns the crash that strikes there, or None.
+    """A session that calls `ask` at every injection point of `hosts`.
 
-    `hosts` are those that can crash.
+    `ask` receives the point and its machine.  It returns the crash to inject there, or None.
     """
 
     hosts: frozenset[str]
     ask: Callable[[Point, Machine], Crash | None]
     again = False
-    """Whether to go on asking after a crash."""
+    """If True, keep calling `ask` after a crash."""
     patient = True
-    """Whether the calm phase lasts as long as in any run, and not only until all is quiet.  If so, the digest is that of the schedule."""
+    """If True, the recovery phase has its full length, and the digest equals that of the schedule.  If False, it ends once all is quiet."""
 
     @classmethod
     def of(cls, schedule: Schedule, scenario: type[Scenario]) -> Trunk:
-        """A trunk under everything that a schedule says, but for its actions."""
+        """Create a baseline run with the seed, noise and settings of a schedule.  The schedule's actions are not applied."""
         trunk = cls.under(schedule, scenario)
         assert isinstance(trunk, Trunk)
         return trunk
 
     def follow(self, calls: Sequence[Action], hosts: frozenset[str], ask: Callable[[Point, Machine], Crash | None]) -> None:
-        """Carry out the workload, or what is left of it after a crash."""
+        """Apply the workload's calls.  After a crash, make only `AFTER` more calls."""
         self.hosts, self.ask = hosts, ask
         self.crashes: list[Crash] = []
         self.crossings: Counter[tuple[str, str]] = Counter()
@@ -70,15 +70,15 @@ class Trunk(Session):
                 self.apply(call)
                 self.calls += 1
                 if self.crashes:
-                    self.last += self._busy - busy  # a client that still waits for the host that died does not call
+                    self.last += self._busy - busy  # a call that a blocked client skipped does not count
 
     def watch(self) -> None:
-        """Ask at every boundary from now on."""
+        """Start calling `ask` at every injection point."""
         for name in self.hosts:
-            self.world.machines[name].armed = _Everything(self, self.world.machines[name])
+            self.world.machines[name].armed = _ArmedEverywhere(self, self.world.machines[name])
 
     def crossed(self, machine: Machine, event: str) -> bool:
-        """A host crosses a boundary.  True if it crashes there."""
+        """Handle a host reaching an injection point.  Return True if the host should crash there."""
         self.crossings[machine.name, event] += 1
         point = Point(machine.name, event, self.crossings[machine.name, event], self.world.now, str(machine.observed.get("phase", "")))
         with running.outside():
@@ -90,11 +90,11 @@ class Trunk(Session):
         if crash is None:
             return False
         self.crashes.append(crash)
-        self.last = self.calls + AFTER + 1  # with the call that is being made
+        self.last = self.calls + AFTER + 1  # one more for the call in progress
         return True
 
     def strike(self) -> None:
-        """The crash strikes, as it would as an action that has waited for this boundary."""
+        """Inject the most recently chosen crash, exactly as a schedule's action would."""
         number = len(self.crashes) - 1
         self._strike(number, injected(self.crashes[number]))
         if not self.again:
@@ -102,9 +102,10 @@ class Trunk(Session):
                 self.world.machines[name].armed = {}
 
     def conclude(self) -> Record:
-        """The calm phase and the verdicts, in a process that ends right after them: nothing is freed.
+        """Run the recovery phase and return the record.  Nothing is freed, so call this only in a process that is about to exit.
 
-        Who is not patient is, after all, if a property does not hold: perhaps it needs only time.
+        If a shortened recovery phase does not end with a valid verdict, wait for the full length and check again.  The system may only need
+        more time.
         """
         self.calm()
         record = self._make_record()
@@ -112,13 +113,13 @@ class Trunk(Session):
             return record
         with self.world.drive:
             self.world.advance(self.scenario.calm)
-            self._look()
+            self._call_final_operations()
         history = self.world.history
         verdicts = tuple(judged(each, history) for each in self.properties)
         return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts)
 
     def _calm_down(self) -> None:
-        if self.patient or not self.crashes:  # the crash may still come, while the last calls are carried out
+        if self.patient or not self.crashes:  # a crash may still occur during the last calls
             super()._calm_down()
             return
         world = self.world
@@ -129,10 +130,10 @@ class Trunk(Session):
             machine.armed = {}
             world.restart(machine)
         self._settle(LINGER + self.scenario.calm)
-        self._look()
+        self._call_final_operations()
 
     def _settle(self, within: float) -> None:
-        """Let time pass until nobody waits for an answer and all has been quiet for a while."""
+        """Advance time by at most `within` seconds, until no call is open and the run has been quiet for `QUIET` seconds."""
         world = self.world
         end, seen, since = world.now + within, (-1, -1), world.now
         while world.now < end and not self.stopped:
@@ -143,29 +144,29 @@ class Trunk(Session):
             elif world.now - since >= QUIET and all(desk.open is None for desk in self._desks.values()):
                 return
 
-    def _look(self) -> None:
-        """The final operations."""
+    def _call_final_operations(self) -> None:
+        """Call the scenario's final operations."""
         desk = next(iter(self._desks.values()), None)
         for spec in self.operations.values():
             if spec.final and desk is not None and not self.stopped:
                 self._final(desk, spec)
 
 
-class _Everything(dict[str, Any]):
-    """What waits at the boundaries of a machine: at each of them the trunk does."""
+class _ArmedEverywhere(dict[str, Any]):
+    """A replacement for `Machine.armed` that has a pending trigger at every injection point."""
 
     def __init__(self, trunk: Trunk, machine: Machine) -> None:
-        super().__init__(trunk=())  # a machine where nothing waits does not ask
+        super().__init__(trunk=())  # must not be empty, or the machine skips the lookup
         self._trunk = trunk
         self._machine = machine
 
     def get(self, event: str, default: Any = None) -> Any:
-        """What waits for this event."""
-        return default if event in ("disk", UNSYNCED) else (_Waiting(self._trunk, event),)
+        """Return the triggers that wait for this event."""
+        return default if event in ("disk", UNSYNCED) else (_Trigger(self._trunk, event),)
 
 
-class _Waiting:
-    """An action that waits, as far as `Aim.cross` looks at one."""
+class _Trigger:
+    """A stand-in for an armed fault, with only the attributes that `Aim.cross` uses."""
 
     number = 0
     remaining = 1
@@ -176,5 +177,5 @@ class _Waiting:
         self.strike = trunk.strike
 
     def counts(self, machine: Machine) -> bool:
-        """Whether it strikes here."""
+        """Return True if a crash should be injected at this point."""
         return self._trunk.crossed(machine, self.event)

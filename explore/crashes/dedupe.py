@@ -1,12 +1,12 @@
-"""What a crash leaves: two crashes that leave the same are the same test, and the second is skipped.
+"""Skip crashes that are equivalent to an earlier crash.
 
-A process that dies takes its memory along.  What others will ever notice of it is what its disk holds, and what it has said: so two crashes
-of a host are the same if they leave the same files, and it has sent and printed nothing in between.  What others did meanwhile they did
-without it, and would have done after its crash, too.  Hosts that run the same program in the same role, with the same files, are alike:
-what one of them has been through the other need not.
+A crash destroys a process's memory, so only its disk and its earlier output remain visible.  Two crashes of a host are therefore equivalent
+if they leave the same files and the host sent and printed nothing in between.  Hosts with the same program, role and files are
+interchangeable, so only one of them is crashed.
 
-A killed process leaves what was written, a power loss what was synced and some of the rest.  Where that is the same, so are the crashes,
-unless the host has connections, which a kill resets and a power loss does not: that is tried once at each kind of boundary.
+A kill leaves all written data.  A power loss leaves the synced data and some of the rest.  If both leave the same files they are
+equivalent, except that a kill resets connections and a power loss does not.  For a host that uses sockets, this difference is tried once
+per kind of injection point.
 """
 
 from __future__ import annotations
@@ -25,21 +25,23 @@ __all__ = ["Promises", "Remains", "Sampling", "Turns"]
 
 
 MESSAGES = 8
-"""Crashes that differ only in the messages sent within the system are tried this often at one kind of boundary, and then thinned."""
+"""The `always` of `Turns` for crashes that differ only in the messages sent within the system."""
 
 PARTS = 32
-"""The same number for `Sampling.at`."""
+"""The `always` of `Turns` for `Sampling.at`."""
 
 
 class Turns:
-    """Which of many that are alike are tried: the first `always` of each kind, then every second one, later every third, and so on."""
+    """A filter that thins out repetitions.  Of each kind, it accepts all below number `always`, then every second, then every third, and so
+    on.
+    """
 
     def __init__(self, always: int) -> None:
         self._always = always
         self._times: Counter[tuple[str, ...]] = Counter()
 
     def has(self, *kind: str) -> bool:
-        """Whether the next one of its kind is tried."""
+        """Count one more occurrence of `kind`, and return True if it should be tried."""
         times = self._times[kind] = self._times[kind] + 1
         return times % (1 + (times // self._always).bit_length()) == 0
 
@@ -86,48 +88,48 @@ class Sampling:
 
 
 class Remains:
-    """Which remains of crashes have been seen.
+    """The post-crash states that a sweep has already covered.
 
-    Of many that differ only in what other hosts of the system have heard, some are left out, unless it is `exhaustive`.
+    Unless `exhaustive` is set, states that differ only in the messages sent to other hosts of the system are sampled.
     """
 
     def __init__(self, *, exhaustive: bool = False) -> None:
         self._exhaustive = exhaustive
         self._promises = Promises()
         self._promised: dict[tuple[str, bytes], tuple[int, int]] = {}
-        """What each host had promised when a crash that leaves that was last tried."""
+        """For each host and disk state, the counts of acknowledgements and printed lines when that state was last tried."""
         self._turns = Turns(MESSAGES)
         self._seen: set[tuple[object, ...]] = set()
         self._silent: set[tuple[str, str]] = set()
         self._disks: dict[str, Contents] = {}
         self._sent: Counter[str] = Counter()
         self._first: dict[tuple[str, bytes], int] = {}
-        """How many messages each host had sent when a crash would first have left that."""
+        """For each host and disk state, the number of messages that the host had sent when that state first became possible."""
 
     def disk(self, machine: Machine, event: str = "") -> Contents:  # noqa: ARG002  # `event` is kept for older callers
         """Return the contents of a machine's disk at a boundary."""
         contents = self._disks.get(machine.name)
         if contents is None:
             contents = self._disks[machine.name] = Contents(machine.disk)
-        contents.operated()  # at every boundary: on a slow disk an operation takes effect long after its own
+        contents.operated()  # needed at every boundary, because a slow disk applies operations late
         return contents
 
     def new(self, machine: Machine, event: str, keeps: Iterable[str]) -> list[str]:
-        """Those of some crashes at one boundary that leave what no earlier one has left."""
+        """Return the members of `keeps` that lead to a post-crash state that is not covered yet."""
         name, disk = machine.name, self._disks[machine.name]
         sent = self._sent[name]
-        self._sent[name] += event == "send"  # which takes effect behind this boundary
+        self._sent[name] += event == "send"  # the message leaves just after this boundary
         printed = len(machine.world.logs)
         promised = self._promises.of(machine, event, disk.written), printed
         alike = machine.program, machine.observed.get("role"), printed
         found = []
         for keep in keeps:
             left = disk.written if keep == KILL else disk.after(keep)
-            said = sent - self._first.setdefault((name, left), sent)
-            state = (left, said, *alike)
+            sent_since = sent - self._first.setdefault((name, left), sent)
+            state = (left, sent_since, *alike)
             if state not in self._seen:
                 self._seen.add(state)
-                if said and self._promised.get((name, left)) == promised and not self._retries(name, event, keep):
+                if sent_since and self._promised.get((name, left)) == promised and not self._retries(name, event, keep):
                     continue
                 self._promised[name, left] = promised
             elif keep != KILL and machine.stack is not None and (name, event) not in self._silent:
@@ -143,9 +145,9 @@ class Remains:
 
 
 class Promises:
-    """How often hosts have told somebody outside of the system something new: the first message that he gets since their files changed.
+    """A count of the possible acknowledgements that each host has sent.
 
-    Who is told that his data are safe is told then.
+    The first message to each outside host after the sender's files change counts as one, because it may confirm that data is durable.
     """
 
     def __init__(self) -> None:
@@ -155,10 +157,10 @@ class Promises:
         self._sending: dict[str, str] = {}
 
     def of(self, machine: Machine, event: str, files: bytes) -> int:
-        """How many a host has made when it comes to a boundary with these files.  It must be asked at each."""
+        """Return the number of acknowledgements that a host has sent so far.  This must be called at every boundary of the host."""
         name = machine.name
         informed = self._informed.setdefault(name, set())
-        addressee = self._sending.pop(name, "")  # the message has been sent since the last boundary, which was before it
+        addressee = self._sending.pop(name, "")  # a send takes effect after its boundary, so count it now
         if addressee and addressee not in informed and machine.world.machines[addressee].role != "system":
             informed.add(addressee)
             self._made[name] += 1

@@ -1,8 +1,8 @@
-"""Many ends of one beginning: the process splits where runs part, and each copy goes its own way.
+"""Fork the process at the point where runs diverge, so that their common prefix runs only once.
 
-A simulation has one thread and talks to nobody, so `fork` copies a run in the middle of a host's step, in a few milliseconds and whatever
-came before.  Copies write what they have to say into a pipe and end without cleaning up.  Where there is no `fork`, or a host has started
-threads, which no copy would have, `possible` says so, and whoever asks runs everything from the beginning.
+A simulation has one thread and no outside connections.  So `fork` can copy it in the middle of a host's step, in a few milliseconds.  Each
+child writes its result to a pipe and exits without cleanup.  If the platform cannot fork or a host has started threads, `possible` returns
+False, and the caller must replay from the start.
 
 `isolated` uses a child process for another purpose: the modules that a run imports or changes never reach the parent.
 """
@@ -28,7 +28,7 @@ __all__ = ["Branches", "ChildError", "ForkError", "isolated", "possible", "withi
 _SQLITE = os.path.dirname(sqlite.__file__)  # noqa: PTH120  # compared as text at every boundary
 
 PATIENCE = 30
-"""Seconds of real time that a copy may take.  Nothing else ends a host that never yields: the watchdog is a thread."""
+"""The time limit of a child, in seconds of real time.  An alarm enforces it, because the watchdog thread cannot be forked."""
 
 _PR_SET_PDEATHSIG = 1
 
@@ -84,12 +84,13 @@ def isolated(work: Callable[[Callable[[bytes], None]], None], receive: Callable[
 
 
 def possible() -> bool:
-    """Whether this process can be copied now: not within a call of SQLite, whose locks would never be released in the copy."""
+    """Return True if the process can be forked now: on Linux, with one thread, and outside SQLite, whose locks a child would never release.
+    """
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
 
 
 def within_sqlite() -> bool:
-    """Whether SQLite is at work."""
+    """Return True if the current stack includes a call into the simulator's SQLite support."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None:
         if frame.f_code.co_filename.startswith(_SQLITE):
@@ -99,19 +100,22 @@ def within_sqlite() -> bool:
 
 
 class Branches:
-    """Up to `limit` copies at once.  `ended` is told what each has said, by number, in the order in which they end; nothing if one died."""
+    """A pool of at most `limit` forked children.
+
+    When a child exits, `ended` is called with its number and the bytes that it sent.  The bytes are empty if the child died.
+    """
 
     def __init__(self, limit: int, ended: Callable[[int, bytes], None]) -> None:
         self.limit = max(limit, 1)
         self.heard = ended
-        self._open: dict[int, tuple[int, int, bytearray]] = {}
+        self._children: dict[int, tuple[int, int, bytearray]] = {}
         self._poll = select.poll()
-        self._mouth: int | None = None
+        self._parent_fd: int | None = None
 
     @property
     def here(self) -> bool:
-        """True in a copy."""
-        return self._mouth is not None
+        """True in a forked child."""
+        return self._parent_fd is not None
 
     def split(self, number: int) -> bool:
         """Fork the process.  Return True in the child and False in the parent.  Wait first if `limit` children are running.
@@ -119,39 +123,39 @@ class Branches:
         Raises:
             ForkError: no child was made.
         """
-        while len(self._open) >= self.limit:
-            self._gather()
-        ear, mouth = os.pipe()
+        while len(self._children) >= self.limit:
+            self._wait_for_one()
+        read_fd, write_fd = os.pipe()
         try:
             process = _fork()
         except ForkError:
-            os.close(ear)
-            os.close(mouth)
+            os.close(read_fd)
+            os.close(write_fd)
             raise
         if process:
-            os.close(mouth)
-            self._open[ear] = number, process, bytearray()
-            self._poll.register(ear, select.POLLIN | select.POLLHUP)
+            os.close(write_fd)
+            self._children[read_fd] = number, process, bytearray()
+            self._poll.register(read_fd, select.POLLIN | select.POLLHUP)
             return False
-        os.close(ear)
-        for other in self._open:
+        os.close(read_fd)
+        for other in self._children:
             os.close(other)
-        self._open.clear()
+        self._children.clear()
         self._poll = select.poll()
-        if self._mouth is not None:
-            os.close(self._mouth)
-        self._mouth = mouth
+        if self._parent_fd is not None:
+            os.close(self._parent_fd)
+        self._parent_fd = write_fd
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
         signal.alarm(PATIENCE)
         return True
 
     def say(self, data: bytes) -> NoReturn:
-        """In a copy: say this, and end."""
-        assert self._mouth is not None, "only a copy has somebody to tell"
-        with suppress(OSError):  # nobody listens any more
+        """In a child: send `data` to the parent, and exit."""
+        assert self._parent_fd is not None, "only a copy has somebody to tell"
+        with suppress(OSError):  # the parent is gone
             rest = memoryview(data)
             while rest:
-                rest = rest[os.write(self._mouth, rest) :]
+                rest = rest[os.write(self._parent_fd, rest) :]
         os._exit(0)
 
     def run(self, work: Callable[[], bytes]) -> NoReturn:
@@ -162,33 +166,33 @@ class Branches:
             os._exit(1)
 
     def wait(self) -> None:
-        """Until every copy has ended."""
-        while self._open:
-            self._gather()
+        """Wait until all children have exited."""
+        while self._children:
+            self._wait_for_one()
 
     def close(self) -> None:
-        """End every copy."""
-        for ear, (_, process, _) in self._open.items():
+        """Kill all children."""
+        for read_fd, (_, process, _) in self._children.items():
             with suppress(ProcessLookupError):
                 os.kill(process, signal.SIGKILL)
             os.waitpid(process, 0)
-            os.close(ear)
-        self._open.clear()
+            os.close(read_fd)
+        self._children.clear()
 
-    def _gather(self) -> None:
-        """Hear what copies say, until one has ended."""
+    def _wait_for_one(self) -> None:
+        """Read the children's output until one of them exits."""
         if self.here:
-            signal.alarm(PATIENCE)  # for each of its own
+            signal.alarm(PATIENCE)  # restart this child's time limit for each of its own children
         while True:
-            for ear, _ in self._poll.poll():
-                number, process, heard = self._open[ear]
-                data = os.read(ear, 1 << 16)
+            for read_fd, _ in self._poll.poll():
+                number, process, heard = self._children[read_fd]
+                data = os.read(read_fd, 1 << 16)
                 if data:
                     heard += data
                     continue
-                self._poll.unregister(ear)
-                os.close(ear)
-                del self._open[ear]
+                self._poll.unregister(read_fd)
+                os.close(read_fd)
+                del self._children[read_fd]
                 _, status = os.waitpid(process, 0)
                 self.heard(number, bytes(heard) if status == 0 else b"")
                 return

@@ -1,4 +1,4 @@
-"""What there is to say of one crash: where it strikes, what it leaves, and how the run ended."""
+"""The data types of a crash sweep: an injection point, a crash at that point, and the outcome of the run."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ...sim.schedule import Boundary, Inject
 __all__ = ["KILL", "KINDS", "POWER_LOSS", "Crash", "Outcome", "Point", "injected"]
 
 KILL = "kill"
-"""Instead of what a power loss keeps: the process dies, and the disk loses nothing."""
+"""The value of `Crash.keep` for a process kill, in which the disk loses nothing."""
 
 POWER_LOSS = "power-loss"
 KINDS = (KILL, POWER_LOSS)
@@ -20,7 +20,7 @@ KINDS = (KILL, POWER_LOSS)
 
 
 class Point(msgspec.Struct, frozen=True):
-    """A boundary as it was crossed: the `ordinal`-th crossing of `event` by `host` since the run began, at `time` (virtual seconds)."""
+    """One hit of an injection point: the `ordinal`-th `event` on `host` since the run began, at `time` in virtual seconds."""
 
     host: str
     event: str
@@ -30,9 +30,9 @@ class Point(msgspec.Struct, frozen=True):
 
 
 class Crash(msgspec.Struct, frozen=True):
-    """A crash of the host that crosses a boundary, or of all hosts of the system at that moment, if it is `together`.
+    """A crash of the host at `point`, or of all the system's hosts at that moment if `together` is set.
 
-    `keep` is `kill`, or what a power loss keeps (`sim/fs/power_loss.py`).
+    `keep` is `kill`, or selects the unsynced data that survives a power loss (see `sim/fs/power_loss.py`).
     """
 
     point: Point
@@ -41,7 +41,7 @@ class Crash(msgspec.Struct, frozen=True):
 
     @property
     def fault(self) -> Fault:
-        """The fault; the host is back at once, as under a supervisor."""
+        """The fault that causes this crash.  The host restarts immediately, as it would under a supervisor."""
         target = "all" if self.together else self.point.host
         if self.keep == KILL:
             return Kill(target=target, duration=AT_ONCE)
@@ -49,18 +49,26 @@ class Crash(msgspec.Struct, frozen=True):
 
 
 def injected(crash: Crash) -> Inject:
-    """The crash as an action of a schedule.  It is armed when the run begins, so that ordinals are those of the point."""
+    """Return the crash as a schedule action.  It is armed at time 0, so that its ordinal matches the point's."""
     point = crash.point
     return Inject(0.0, crash.fault, Boundary(point.host, point.event, point.ordinal))
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """How the run with one crash ended, or with two, if the second struck while the host recovered.
+    """The result of a run with one crash, or with a second crash during recovery.
 
-    `number` is the place of the first crash in the order of the campaign, `calls` how many calls of the workload the run has.
-    `verdict` is `valid`, `invalid` or `unknown`; `property`, `kind` and `reason` are those of the violation, or of the undecided
-    property.  If a crash was not `reached`, the verdict is `unknown` and `reason` gives the cause.  `error` is what kept the run from a
-    verdict: it has to be run again where errors are reported.  `place` is the line at which a script's `check` raised.
+    Attributes:
+        number: The index of the first crash in the plan.
+        crashes: The crashes of the run.
+        calls: The number of workload calls in the run.
+        verdict: `valid`, `invalid` or `unknown`.
+        property: The name of the violated or undecided property.
+        kind: The kind of evidence of a violation.
+        reason: The reason for an invalid or unknown verdict.
+        digest: The digest of the run.  It is empty if the recovery phase was shortened.
+        error: The error that prevented a verdict.  The caller must repeat the run to report it.
+        reached: False if a crash was never injected.  The verdict is then `unknown`.
+        place: The source line at which a script's `check` raised an exception.
     """
 
     number: int

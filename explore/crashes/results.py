@@ -1,6 +1,6 @@
-"""The count of a survey: per kind of boundary how many crashes there were, and what failed; and a file that keeps it while it grows.
+"""Count the crashes and failures of a sweep, and save the counts so that an interrupted sweep can resume.
 
-Outcomes are told in the order of the crashes, so the number of the next one says all that is needed to go on.
+Outcomes arrive in the order of the plan, so the number of the next crash is enough to resume.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ DETAILED = 5
 
 
 class KeptError(ValueError):
-    """A file with the state of a survey that cannot be used: one sentence."""
+    """The saved state of a sweep is missing, damaged, or belongs to another sweep."""
 
 
 class Violation(msgspec.Struct):
@@ -43,7 +43,7 @@ class Violation(msgspec.Struct):
 
 
 class Tally(msgspec.Struct):
-    """What is known so far.  `next` is the number of the first crash that has no outcome yet, of `total`.
+    """The results of a sweep so far.  `next` is the number of the first of the `total` crashes that has no outcome yet.
 
     `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
     `sources` identifies the code that ran.
@@ -59,10 +59,10 @@ class Tally(msgspec.Struct):
     sources: dict[str, Source] = {}
 
     def expect(self, boundaries: Iterable[Crossed], total: int, left_out: int = 0) -> None:
-        """What there is to do, and how many crashes are left out on demand.
+        """Record the plan: its boundaries, the number of crashes to run, and the number that the user's limit excludes.
 
         Raises:
-            KeptError: there was something else to do when this tally was begun.
+            KeptError: The sweep is being resumed, and its number of crashes has changed.
         """
         if self.next and self.total != total:
             had = f"the interrupted survey had {self.total:,} crashes, and this one has {total:,}"
@@ -123,12 +123,12 @@ class Tally(msgspec.Struct):
 
     @property
     def crashes(self) -> int:
-        """How many runs with a crash there were."""
+        """The number of completed runs with a crash."""
         return sum(row.crashes for row in self.rows)
 
 
 class Kept(msgspec.Struct):
-    """A tally with what it is a tally of; `asked` holds all that the outcomes depend on."""
+    """The content of a sweep's state file.  `asked` holds all the options that the outcomes depend on."""
 
     format: str
     asked: dict[str, str | int | bool | None]
@@ -136,20 +136,20 @@ class Kept(msgspec.Struct):
 
 
 def keep(path: Path, asked: dict[str, str | int | bool | None], tally: Tally) -> None:
-    """Write the state of a survey, atomically.
+    """Write the state of a sweep atomically.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: The file cannot be written.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
     write_whole(path, [msgspec.json.encode(Kept(FORMAT, asked, tally)) + b"\n"])
 
 
 def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
-    """Read the state of the same survey.
+    """Read the saved state of a sweep with the options `asked`.
 
     Raises:
-        KeptError: there is none, it is damaged, or it is that of another.
+        KeptError: The file is missing or damaged, or was saved with other options or other code.
     """
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Kept)
@@ -159,10 +159,10 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
         raise KeptError(f"{path} does not hold the state of an interrupted `killpoint crashes`: {error}") from None
     if found.format != FORMAT:
         raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
-    found.asked.setdefault("exhaustive", True)  # as all were before one could choose
+    found.asked.setdefault("exhaustive", True)  # older sweeps were always exhaustive
     if "kinds" in asked:
-        found.asked.setdefault("kinds", ",".join(KINDS))  # an older sweep tried all
-    found.asked.setdefault("states", asked.get("states"))  # an older file has other crashes, unless their number is the same
+        found.asked.setdefault("kinds", ",".join(KINDS))  # older sweeps tried all kinds
+    found.asked.setdefault("states", asked.get("states"))  # older files lack it, and `expect` compares the crash count
     found.asked.setdefault("persistence", asked.get("persistence"))  # likewise
     for name, value in asked.items():
         if found.asked.get(name) != value:

@@ -1,7 +1,7 @@
-"""A plain script as a scenario: ordinary code that opens files, `main`, which is killed somewhere, and `check`, which looks afterwards.
+"""Wrap a plain script as a scenario.  The script's `main` is crashed at some point, and its `check` then inspects the files.
 
-Every start of the host is a new process for the script: it is executed anew, and so are the user's modules that it imports.  What
-`main` has printed has left the machine, and is thereby what somebody was promised: `check` gets the lines if it takes an argument.
+Each start of the host executes the script again and reloads the user's modules that it imports, as a new process would.  The lines that
+`main` printed count as acknowledgements.  `check` receives them if it takes an argument.
 """
 
 from __future__ import annotations
@@ -32,22 +32,22 @@ if TYPE_CHECKING:
 __all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "scripted"]
 
 ENDED = "ended"
-"""The kill point behind the last statement of `main`."""
+"""The kill point that the host reaches after `main` returns."""
 
 FUNCTIONS = ("main", "check")
 """The names of a script's two functions, unless its reference gives others."""
 
 
 class Check(msgspec.Struct, frozen=True):
-    """What the script's own `check` says, whenever the host has started again.
+    """The property that reports the result of the script's `check` function after each restart.
 
-    The evidence's kind is the exception's class, or `reason`.
+    The kind of evidence is the name of the exception that `check` raised, or `reason` if it returned a reason.
     """
 
     name: str = "check"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a new monitor for one run."""
         return _CheckMonitor()
 
 
@@ -87,11 +87,11 @@ class Script(Scenario):
 
     def __init__(self) -> None:
         self.printed: tuple[str, ...] | None = None
-        """What `main` had printed when the host first started again."""
+        """The lines that `main` printed before the first restart."""
 
     @classmethod
     def code_digest(cls) -> str:
-        """Of the script."""
+        """Return a digest of the script's source."""
         return sha256(cls.source.encode()).hexdigest()[:16]
 
 
@@ -109,7 +109,7 @@ def _functions(path: Path) -> set[str]:
 
 
 def scripted(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
-    """The scenario of a script; the same class as long as the file does not change."""
+    """Return the scenario class for a script.  The class is cached until the file's content changes."""
     return _scripted(str(path), Path(path).read_text(encoding="utf-8"), functions)
 
 
@@ -126,33 +126,33 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
     package, root = _package_of(Path(code.co_filename))
     for folder in (str(Path(code.co_filename).parent), str(root)):
         if folder not in sys.path:
-            sys.path.append(folder)  # for the modules beside it
+            sys.path.append(folder)  # so that the script can import its neighbours
 
     def begin() -> Mapping[str, Any]:
         """Execute the script, as a new process would."""
         script_imports.reset(Script)
         module = ModuleType(name)
         module.__file__, module.__package__ = code.co_filename, package or None
-        exec(code, module.__dict__)  # noqa: S102  # the program under test, which whoever gave it wants to have run
+        exec(code, module.__dict__)  # noqa: S102  # the user asked to run this script
         return module.__dict__
 
     async def host(host: SimHost) -> None:
         scenario = host.world.scenario
         assert isinstance(scenario, Script)
         if host.incarnation == 1:
-            await _called(begin()[functions[0]])
+            await _call_and_await(begin()[functions[0]])
             await host.killpoint(ENDED)
             return
         if scenario.printed is None:
             scenario.printed = tuple(line.text for line in host.world.logs if line.level == "print")
         try:
             check = begin()[functions[1]]
-            reason = await _called(check, *([list(scenario.printed)] if inspect.signature(check).parameters else []))
-        except Exception as error:  # noqa: BLE001  # how the script says that something is wrong
+            reason = await _call_and_await(check, *([list(scenario.printed)] if inspect.signature(check).parameters else []))
+        except Exception as error:  # noqa: BLE001  # `check` may report a failure with any exception
             frame = authored(error)
             where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
-            said = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
-            host.observe(check=(type(error).__name__, said, where))
+            message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
+            host.observe(check=(type(error).__name__, message, where))
         else:
             if isinstance(reason, bool):  # `return everything_is_there` could be meant either way
                 reason = f"check() returned {reason}: let it return nothing if all is well, and otherwise the reason"
@@ -165,6 +165,6 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
     return type("Script", (Script,), members)
 
 
-async def _called(function: Callable[..., Any], *arguments: object) -> object:
+async def _call_and_await(function: Callable[..., Any], *arguments: object) -> object:
     result = function(*arguments)
     return await result if inspect.isawaitable(result) else result

@@ -53,9 +53,9 @@ def state_limit(scenario: type[Scenario], given: int | None) -> int:
 
 
 def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
-    """The numbers of at most so many crashes: of each kind, at each kind of boundary of each host, as many as of any other.
+    """Return the indexes of at most `most` crashes, shared equally among the groups by host, event and kind of crash.
 
-    Rare ones are taken whole, and of the others some at even distances over the run.
+    A small group is taken whole.  A large group is sampled at even intervals.
     """
     if most is None or len(crashes) <= most:
         return tuple(range(len(crashes)))
@@ -148,7 +148,7 @@ class Survey:
 
         trunk = Trunk.of(self.workload, self._scenario)
         try:
-            trunk.follow(self._calls, _struck(trunk), note)
+            trunk.follow(self._calls, _crashable_hosts(trunk), note)
             outcome = judged(0, (), len(self._calls), trunk.finish())
         finally:
             trunk.close()
@@ -156,7 +156,7 @@ class Survey:
         loaded = {} if sources is None else sources.update()
         return Plan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
 
-    # -- carrying out -----------------------------------------------------------------------------
+    # -- running ----------------------------------------------------------------------------------
 
     def carry_out(self, tell: Callable[[Sequence[Outcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
         """Run the crashes with these rising numbers, `jobs` at once.  Call `tell` with the outcomes of each, in order.
@@ -165,7 +165,7 @@ class Survey:
         """
         watchdog.limit = 0.0
         plan = self.plan()
-        order = _Order(plan, numbers, tell)
+        order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
         with settled():
             with suppress(ForkError, ChildError):  # the replays make up for the missing outcomes, and meet the same error
@@ -179,7 +179,7 @@ class Survey:
             wanted.setdefault(plan.crashes[number].point, []).append(number)
         branches = Branches(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
         recovery = _Recovery(branches, self._choice())
-        route = _Route(plan)
+        route = _PlanMatcher(plan)
 
         def ask(point: Point, machine: Machine) -> Crash | None:
             if branches.here:
@@ -188,7 +188,7 @@ class Survey:
                 trunk.last = 0
                 return None
             for number in wanted.get(point, ()):
-                if _forked(branches, number):
+                if _try_fork(branches, number):
                     trunk.patient = number in plan.patient
                     recovery.begin(number, plan.crashes[number], machine.incarnation)
                     return plan.crashes[number]
@@ -197,7 +197,7 @@ class Survey:
         trunk = Trunk.of(self.workload, self._scenario)
         trunk.again = self._again
         try:
-            trunk.follow(self._calls, _struck(trunk), ask)
+            trunk.follow(self._calls, _crashable_hosts(trunk), ask)
             trunk.calm()
         except BaseException as error:
             if branches.here:
@@ -207,7 +207,7 @@ class Survey:
             recovery.end(_conclude(recovery.number, trunk))
         branches.wait()
 
-    def _replay_missing(self, plan: Plan, order: _Order, jobs: int) -> None:
+    def _replay_missing(self, plan: Plan, order: _ReorderBuffer, jobs: int) -> None:
         """Replay from the start every run that has no outcome yet, each in a child process if possible."""
         queue = deque(order.missing())
         running: dict[int, Outcome] = {}
@@ -227,7 +227,7 @@ class Survey:
                 ticket += 1
                 wanted = running[ticket] = queue.popleft()
                 replay = partial(self._replay, plan, wanted.number, wanted.crashes, patient=wanted.number in plan.patient)
-                forked = _forked(branches, ticket)
+                forked = _try_fork(branches, ticket)
                 if forked:
                     branches.run(lambda: _encode(replay()))  # noqa: B023  # called at once
                 if forked is None:
@@ -247,7 +247,7 @@ class Survey:
     def _replay(self, plan: Plan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[Outcome]:
         """Run the workload with these crashes.  Return the outcome, and a placeholder for each second crash that could follow."""
         recovery = _Recovery(None, self._choice())
-        route = _Route(plan)
+        route = _PlanMatcher(plan)
 
         def ask(point: Point, machine: Machine) -> Crash | None:
             struck = len(trunk.crashes)
@@ -263,7 +263,7 @@ class Survey:
         trunk = Trunk.of(self.workload, self._scenario)
         trunk.again, trunk.patient = self._again, patient
         try:
-            trunk.follow(self._calls, _struck(trunk), ask)
+            trunk.follow(self._calls, _crashable_hosts(trunk), ask)
             trunk.calm()
             if len(trunk.crashes) < len(crashes):
                 cause = "the recovery took another course in a second run" if trunk.crashes else route.departure()
@@ -275,7 +275,7 @@ class Survey:
             trunk.close()
 
 
-class _Route:
+class _PlanMatcher:
     """Compare a run with the plan, boundary by boundary."""
 
     def __init__(self, plan: Plan) -> None:
@@ -319,7 +319,7 @@ class _Recovery:
         """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
         for crash in self._choice.at(point, machine)[0] if self.recovers(point, machine) else ():
             self._outcomes.append(Outcome(self.number, (*self._first, crash), 0, error=_REPLAY))
-            if self._branches is not None and _forked(self._branches, len(self._outcomes) - 1):
+            if self._branches is not None and _try_fork(self._branches, len(self._outcomes) - 1):
                 self._outcomes.clear()
                 return crash
         return None
@@ -339,9 +339,9 @@ class _Recovery:
         self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
 
     def recovers(self, point: Point, machine: Machine) -> bool:
-        """Whether the host that crashed is still recovering: until it has sent something, and as long as it says that it is.
+        """Return True while the crashed host is recovering: until it has sent a message and its phase no longer starts with `recover`.
 
-        The boundary after its first message still counts, since the receiver has learnt what was recovered.
+        The boundary after its first message still counts, because the receiver then knows what was recovered.
         """
         if point.host != self._host or machine.incarnation != self._incarnation + 1:
             return False
@@ -352,7 +352,7 @@ class _Recovery:
         return True
 
 
-class _Order:
+class _ReorderBuffer:
     """Collect outcomes as they come, and pass on those of each crash in the order of the numbers."""
 
     def __init__(self, plan: Plan, numbers: Sequence[int], tell: Callable[[Sequence[Outcome]], object]) -> None:
@@ -379,7 +379,7 @@ _decode = msgspec.msgpack.Decoder(list[Outcome]).decode
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def _forked(branches: Branches, number: int) -> bool | None:
+def _try_fork(branches: Branches, number: int) -> bool | None:
     """Fork.  Return True in the child, False in the parent, and None if the process cannot be forked now."""
     try:
         return branches.split(number) if possible() else None
@@ -391,7 +391,7 @@ def _died(number: int, crashes: tuple[Crash, ...]) -> Outcome:
     return Outcome(number, crashes, 0, error="its process ended before it had an outcome")
 
 
-def _struck(trunk: Trunk) -> frozenset[str]:
+def _crashable_hosts(trunk: Trunk) -> frozenset[str]:
     """Return the hosts that can crash: those of the system, and outsiders, which may have files too."""
     return frozenset(name for name, machine in trunk.world.machines.items() if machine.role in ("system", "outsider"))
 

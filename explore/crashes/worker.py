@@ -1,4 +1,4 @@
-"""The process that carries out a survey: it has no threads and nothing else in it, so that it can be copied at any moment."""
+"""The worker process of a crash sweep.  It starts no threads, so that it can fork at any moment."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ __all__ = ["Asked", "Begun", "Broken", "Ended", "Told", "decode", "rerun", "serv
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """What is to be surveyed, and how: everything but `first` and `jobs` decides what comes out."""
+    """The parameters of a sweep.  All fields except `first` and `jobs` affect the outcomes."""
 
     scenario: str
     operations: int
@@ -42,7 +42,7 @@ class Asked(msgspec.Struct, frozen=True):
     first: int = 0
     jobs: int = 1
     settings: Mapping[str, Value] | None = None
-    """Those of the workload, as whoever asks has chosen them."""
+    """The scenario settings of the workload, if the caller has chosen them."""
     states: int | None = None
     workload: Schedule | None = None
     """The workload, if the caller has drawn it.  Drawing it runs the scenario, which may leave state in imported modules."""
@@ -51,9 +51,10 @@ class Asked(msgspec.Struct, frozen=True):
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
-    """The run without a crash: its boundaries, how many crashes are to come of them, how many are left out, and how it ended.
+    """The worker's first message: the plan of the sweep, and the verdict of the run without a crash.
 
-    `outcome` has the details of its verdict, and `sources` the modules that it loaded.
+    `crashes` is the number of crashes to run, and `left_out` the number that `most` excludes.  `outcome` has the details of the verdict,
+    and `sources` lists the modules that the run loaded.
     """
 
     boundaries: tuple[Crossed, ...]
@@ -66,18 +67,18 @@ class Begun(msgspec.Struct, frozen=True, tag="begun"):
 
 
 class Told(msgspec.Struct, frozen=True, tag="told"):
-    """All outcomes of the next crash.  From `rerun`, `schedule` is the file that replays a failure."""
+    """A message with all outcomes of the next crash.  When `rerun` sends a failure, `schedule` is the content of its replay file."""
 
     outcomes: tuple[Outcome, ...]
     schedule: str = ""
 
 
 class Ended(msgspec.Struct, frozen=True, tag="ended"):
-    """That was all."""
+    """The message that the sweep has finished."""
 
 
 class Broken(msgspec.Struct, frozen=True, tag="broken"):
-    """The survey could not go on."""
+    """The message that an error aborted the sweep."""
 
     why: str
 
@@ -86,22 +87,22 @@ Message: TypeAlias = Begun | Told | Ended | Broken
 
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 decode = _decoder.decode
-"""One message of `serve`."""
+"""Decode one message from `serve`."""
 
 
 def serve(connection: Connection, asked: Asked) -> None:
-    """Carry out a survey and say what comes of it; ends at once when nobody listens any more."""
+    """Run a sweep and send its messages over `connection`.  Exit the process if a message cannot be sent."""
 
-    def say(message: Message) -> None:
+    def send(message: Message) -> None:
         try:
             connection.send_bytes(msgspec.msgpack.encode(message))
         except OSError:
             os._exit(1)
 
-    def tell(outcomes: Sequence[Outcome]) -> None:
-        say(Told(tuple(outcomes)))
+    def send_outcomes(outcomes: Sequence[Outcome]) -> None:
+        send(Told(tuple(outcomes)))
 
-    watchdog.limit = 0.0  # from the beginning: its thread would be missing in every copy
+    watchdog.limit = 0.0  # start no watchdog thread, which would prevent forking
     try:
         sources = LoadedSources()
         scenario = find_scenario(asked.scenario)
@@ -121,12 +122,12 @@ def serve(connection: Connection, asked: Asked) -> None:
         plan = survey.plan(sources)
         numbers = thinned(plan.crashes, asked.most)
         verdict = Status(plan.outcome.verdict)
-        say(Begun(plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), verdict, plan.outcome, plan.coverage, plan.sources))
+        send(Begun(plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), verdict, plan.outcome, plan.coverage, plan.sources))
         if verdict is not Status.INVALID:
-            survey.carry_out(tell, numbers[asked.first :], jobs=asked.jobs)
-        say(Ended())
-    except Exception as error:  # noqa: BLE001  # of the scenario; whoever asked says it
-        say(_broken(error))
+            survey.carry_out(send_outcomes, numbers[asked.first :], jobs=asked.jobs)
+        send(Ended())
+    except Exception as error:  # noqa: BLE001  # user code may raise anything, and the parent reports it
+        send(_broken(error))
 
 
 def rerun(connection: Connection, workload: Schedule, number: int, crashes: Sequence[Crash], calls: int) -> None:

@@ -1,8 +1,7 @@
-"""The workload: what clients do in the run whose every boundary is crashed at.
+"""Generate the client calls of a crash sweep.
 
-Calls are drawn as `killpoint explore` draws them, without faults, so that every one of the runs is the same up to its crash.
-Each goes to a client that has nothing else to do, which a rehearsal tells: calls follow each other as fast as the system answers, now and
-then several at once, and no virtual time is spent on waiting.
+Arguments are drawn as in `killpoint explore`.  The workload has no faults, so all runs of the sweep are identical up to their crash.  A dry
+run assigns each call to an idle client.  Calls therefore follow each other as fast as the system responds, and sometimes overlap.
 """
 
 from __future__ import annotations
@@ -28,22 +27,22 @@ if TYPE_CHECKING:
 __all__ = ["workload"]
 
 GAPS = (0.0005, 0.0005, 0.002, 0.01)
-"""Virtual seconds between two calls, of which one is drawn; a message takes about half a millisecond."""
+"""The possible gaps between two calls, in virtual seconds.  A message takes about half a millisecond."""
 
 NOISE = Noise(latency=1.0, duplicate=0.1, reorder=0.05, tasks=0.1, disk=0.5)
-"""How much of each sort there is, if there is any; none is lost, which would only make clients wait."""
+"""The noise levels of a workload with noise.  Messages are never dropped, because that would only make clients wait."""
 
 SPARE = 2
-"""Clients besides those that the scenario has: each crash leaves some waiting for an answer, and others must see what is left."""
+"""The number of extra clients.  A crash blocks some clients, and others must be free to read the surviving data."""
 
 STEP = 0.001
-"""Virtual seconds between two looks whether some client is free."""
+"""Virtual seconds between two polls for an idle client."""
 
 REHEARSED = 30
-"""Calls that tell what a setting is good for."""
+"""The number of calls in a trial run that evaluates a setting."""
 
 RICHER = 1.1
-"""How many times as many kinds of boundary there must be with a value, for it to be taken instead of the simplest."""
+"""A setting's value replaces the current one only if it reaches this many times as many kinds of boundary."""
 
 
 def workload(
@@ -58,55 +57,61 @@ def workload(
     settings: Mapping[str, Value] | None = None,
     persistence: str | None = None,
 ) -> Schedule:
-    """A schedule of so many calls and no faults; a pure function of its arguments and of the scenario.  Cost: one run, and some short ones.
+    """Return a schedule with `operations` calls and no faults.  The result is deterministic.  Cost: one run and a few short ones.
 
-    Without `settings` they are chosen by trying them, which may leave idle threads behind: who wants to be copied gives those of a schedule
-    that another process made.
-
-    With `noise` disks take time, and messages are late, overtake each other, and come twice.  `together` says that all hosts will crash
-    at once.  `persistence` replaces the scenario's model of the disks.
+    Args:
+        scenario: The scenario class, without the mutant applied.
+        operations: The number of calls.
+        seed: Determines the calls and the settings.
+        mutant: The name of a planted bug.
+        noise: Add disk latency, and delay, reorder and duplicate messages.
+        together: Choose a fault budget that allows all hosts to crash at once.
+        reference: The scenario reference to store in the schedule.
+        settings: The scenario's settings.  If None, trial runs may choose them and leave idle threads behind.  A process that must fork
+            later should pass settings that another process chose.
+        persistence: Overrides the scenario's persistence model.
 
     Raises:
-        ScenarioError: the scenario has no such mutant.
+        ScenarioError: The scenario has no such mutant.
     """
     kind = scenario.mutant(mutant)
     specs = [spec for spec in kind.operations().values() if spec.weight > 0]
-    # A system with fewer hosts than it takes to lose one promises no progress, but what it promises of its data it must keep.
+    # A system that cannot tolerate these crashes need not make progress, but it must still keep its data safe.
     safe = kind.survives() >= (len(kind.hosts) if together else 1)
     header = Schedule(reference or scenario.label(), seed, budget="quorum-safe" if safe else "unlimited", mutant=mutant)
     random = Random(keyed_integer(seed, "crashes", scenario.label()))
-    # The first seed has the scenario's simplest settings, where others do not lead to much more; and each other seed some of its own.
+    # Seed 0 starts from the first value of each setting.  Other seeds draw the values at random.
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
     header = header.replace(noise=NOISE if noise else Noise(), persistence=persistence or scenario.persistence)
-    if not specs or not operations:  # hosts may do something by themselves, as a plain script does
+    if not specs or not operations:  # hosts may work without clients, as a plain script does
         return header
     header = header.replace(settings={**header.settings, CLIENTS: kind.clients + SPARE})
     if not seed and settings is None:
-        header = _enriched(header, scenario, kind.settings, specs)
+        header = _choose_settings(header, scenario, kind.settings, specs)
     session = Session.under(header, scenario, judge=False)
     try:
-        return header.replace(actions=tuple(_calls(session, kind.fitted(header.settings).client_names(), specs, operations, random)))
+        return header.replace(actions=tuple(_draw_calls(session, kind.fitted(header.settings).client_names(), specs, operations, random)))
     finally:
         session.close()
 
 
-def _enriched(
+def _choose_settings(
     header: Schedule, scenario: type[Scenario], settings: Mapping[str, Sequence[Value]], specs: Sequence[OperationSpec]
 ) -> Schedule:
-    """The schedule with values of settings that lead to many more kinds of boundary, such as those of compaction."""
-    most = _kinds(header, scenario, specs) if any(len(values) > 1 for values in settings.values()) else 0
+    """Return `header` with the settings that reach clearly more kinds of boundary, for example by enabling compaction."""
+    most = _count_boundary_kinds(header, scenario, specs) if any(len(values) > 1 for values in settings.values()) else 0
     for name, values in settings.items():
         for value in values[1:]:
             other = header.replace(settings={**header.settings, name: value})
-            kinds = _kinds(other, scenario, specs)
+            kinds = _count_boundary_kinds(other, scenario, specs)
             if kinds > most * RICHER:
                 header, most = other, kinds
     return header
 
 
-def _kinds(header: Schedule, scenario: type[Scenario], specs: Sequence[OperationSpec]) -> int:
-    """How many kinds of boundary a few calls lead to, each phase apart; none if the process could not be copied at some of them."""
+def _count_boundary_kinds(header: Schedule, scenario: type[Scenario], specs: Sequence[OperationSpec]) -> int:
+    """Count the pairs of event and phase that a short trial run reaches.  Return 0 if one is inside SQLite, where forking is impossible."""
     found: set[tuple[str, str]] = set()
     lost = False
 
@@ -118,13 +123,13 @@ def _kinds(header: Schedule, scenario: type[Scenario], specs: Sequence[Operation
     trunk = Trunk.of(header, scenario)
     try:
         trunk.follow((), frozenset(trunk.world.system), note)
-        _calls(trunk, trunk.scenario.client_names(), specs, REHEARSED, Random(0))
+        _draw_calls(trunk, trunk.scenario.client_names(), specs, REHEARSED, Random(0))
     finally:
         trunk.close()
     return 0 if lost else len(found)
 
 
-def _calls(session: Session, clients: Sequence[str], specs: Sequence[OperationSpec], operations: int, random: Random) -> list[Call]:
+def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[OperationSpec], operations: int, random: Random) -> list[Call]:
     calls: list[Call] = []
     weights = [spec.weight for spec in specs]
     busy: set[str] = set()

@@ -1,14 +1,15 @@
-"""The determinism check: are a scenario's runs a function of its schedules, and of nothing else?
+"""Check that a scenario's runs depend only on their schedules.
 
-All hosts share one interpreter, so module globals, caches and counters survive kills, are shared between hosts and leak into
-the next run; sets of strings change their order with the hash seed; addresses, clocks and entropy differ from process to
-process.  None of this shows while one process runs one schedule after the other in the same order every time.  So schedules are
-run in two fresh processes, under different hash seeds, **the second in reverse order**, with its memory scattered and its
-garbage collected at other moments; every digest must be the same in both.  (FoundationDB and turmoil rerun with the same seed;
-order, addresses and hash seeds are our addition.)
+All hosts share one interpreter.  So module globals and caches survive kills, are shared between hosts, and leak into the next run.  The
+order of a set of strings depends on the hash seed.  Addresses, clocks and entropy differ between processes.  None of this shows while one
+process always runs the schedules in the same order.
 
-If one is not, a few more processes run that schedule alone, changing one circumstance at a time, which tells what the run
-depends on; the two traces tell where it shows first.  Cost: each schedule twice, on two cores at once.
+The check therefore runs the schedules in two fresh processes with different hash seeds.  The second process runs them in reverse order,
+with a shuffled heap and more frequent garbage collection.  All digests must match.  FoundationDB and turmoil also rerun a seed; Killpoint
+additionally varies order, addresses and hash seeds.
+
+If a digest differs, further processes rerun that schedule and change one factor at a time to find the cause.  Their traces show the first
+event that differs.  Cost: two runs per schedule, in parallel.
 """
 
 from __future__ import annotations
@@ -37,25 +38,32 @@ from .worker import Answer, Event, Request
 __all__ = ["DeterminismReport", "Divergence", "WorkerError", "check_determinism"]
 
 HASH_SEEDS = (1, 2)
-"""Of the two processes."""
+"""The values of `PYTHONHASHSEED` for the two processes."""
 
 ENOUGH = 3
-"""Differing digests after which comparing more would tell nothing new."""
+"""The comparison stops after this many differing digests."""
 
 CONTEXT = 3
-"""Events shown before the first that differs."""
+"""The number of matching events to show before the first difference."""
 
 
 class WorkerError(RuntimeError):
-    """A process that ran schedules ended with an error: says its last words."""
+    """A worker process failed.  The message is the last line of its standard error, if it wrote any."""
 
 
 class Divergence(msgspec.Struct, frozen=True):
-    """One schedule that gave two different runs.
+    """A schedule that produced two different runs.
 
-    `cause` says in words what the run depends on.  `before` are the last events that were alike, `left` and `right` the first
-    that differ (None: one run had ended).  `leaked` names attributes of modules that no longer hold what they held before the
-    first run.  The stacks are the program's lines, outermost first, that made the two events.
+    Attributes:
+        number: The number of the schedule.
+        digests: The digests of the two runs.
+        cause: A description of the factor that the run depends on.
+        before: The last events that matched.
+        left: The first differing event of one run, or None if that run had ended.
+        right: The same for the other run.
+        leaked: The module attributes that have changed since before the first run.
+        left_stack: The lines of the user's code that produced `left`, outermost first.
+        right_stack: The same for `right`.
     """
 
     number: int
@@ -70,10 +78,15 @@ class Divergence(msgspec.Struct, frozen=True):
 
 
 class DeterminismReport(msgspec.Struct, frozen=True):
-    """How many schedules were compared, which differed, and what is behind the first of those.
+    """The result of a determinism check.
 
-    `struck` says in how many of them each kind of fault struck, `crossed` in how many each boundary was crossed, and `never` names kinds
-    that struck in none, and kill points of the scenario's that were crossed in none.
+    Attributes:
+        compared: The number of schedules that both processes ran.
+        differing: The numbers of the schedules whose digests differ.
+        divergence: The diagnosis of the first difference that was found.
+        struck: The number of schedules in which each fault kind was injected.
+        crossed: The number of schedules that reached each injection point.
+        never: The fault kinds and kill points that no schedule covered.
     """
 
     compared: int
@@ -85,7 +98,7 @@ class DeterminismReport(msgspec.Struct, frozen=True):
 
 
 class _Worker:
-    """A fresh process that carries out one request; leaving the `with` block ends it."""
+    """A fresh process that handles one request.  Leaving the `with` block kills it."""
 
     def __init__(self, request: Request, hash_seed: int, python: Path | None = None) -> None:
         self.hash_seed = hash_seed
@@ -93,9 +106,9 @@ class _Worker:
         self._python = python
 
     def __enter__(self) -> Self:
-        self._words: IO[str] = tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace")  # closed on leaving
+        self._stderr: IO[str] = tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace")  # closed on leaving
         try:
-            self._process = self._started()
+            self._process = self._spawn()
         except OSError as error:
             raise WorkerError(f"{self._python or sys.executable} cannot be started: {error.strerror}") from None
         assert self._process.stdin is not None
@@ -103,18 +116,18 @@ class _Worker:
             self._process.stdin.write(msgspec.json.encode(self._request).decode())
             self._process.stdin.close()
         except BrokenPipeError:
-            pass  # it ended at once; reading its answers tells why
+            pass  # the process has already exited, and `answer` will report why
         return self
 
-    def _started(self) -> subprocess.Popen[str]:
+    def _spawn(self) -> subprocess.Popen[str]:
         return subprocess.Popen(  # noqa: S603  # our own command
             [str(self._python or sys.executable), "-m", "killpoint.explore.determinism.worker"],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=self._words,
+            stderr=self._stderr,
             env=fresh_environment(self.hash_seed) if self._python is None else foreign_environment(self.hash_seed),
             text=True,
-            # Ctrl-C is for us to handle; we end our workers ourselves.
+            # Keep Ctrl-C away from the workers.  This process handles it and kills them.
             start_new_session=os.name == "posix",
         )
 
@@ -123,13 +136,13 @@ class _Worker:
         self._process.wait()
         assert self._process.stdout is not None
         self._process.stdout.close()
-        self._words.close()
+        self._stderr.close()
 
     def answer(self) -> Answer | None:
-        """The next answer; None if all were given.
+        """Read the next result, or return None if the worker has finished.
 
         Raises:
-            WorkerError: the process ended before it had answered everything.
+            WorkerError: The process exited with an error.
         """
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
@@ -137,13 +150,15 @@ class _Worker:
             return msgspec.json.decode(line, type=Answer)
         if self._process.wait() == 0:
             return None
-        self._words.seek(0)
-        said = [text for text in self._words.read().splitlines() if text.strip()]
-        raise WorkerError(said[-1] if said else f"a process ended with code {self._process.returncode} and said nothing")
+        self._stderr.seek(0)
+        lines = [text for text in self._stderr.read().splitlines() if text.strip()]
+        raise WorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and said nothing")
 
 
-class _Circumstances(msgspec.Struct, frozen=True):
-    """In what process schedules are run: those before it, the hash seed, whether memory is scattered, whether by the other interpreter."""
+class _Conditions(msgspec.Struct, frozen=True):
+    """The conditions of a diagnostic run.  `numbers` are the schedules to run, `unlike` shuffles the heap, and `foreign` uses the other
+    interpreter.
+    """
 
     numbers: tuple[int, ...]
     hash_seed: int
@@ -151,8 +166,8 @@ class _Circumstances(msgspec.Struct, frozen=True):
     foreign: bool = False
 
 
-class _Question(msgspec.Struct, frozen=True):
-    """What is to be run; the answer to whether it is deterministic is made of many requests."""
+class _CheckParameters(msgspec.Struct, frozen=True):
+    """The parameters that all worker requests of one determinism check share."""
 
     scenario: str
     seed: int
@@ -167,8 +182,8 @@ class _Question(msgspec.Struct, frozen=True):
     ) -> Request:
         return Request(self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at)
 
-    def last_answer(self, how: _Circumstances, *, stack_at: int | None = None) -> Answer:
-        """Run schedules in a fresh process, with a trace of the last."""
+    def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> Answer:
+        """Run schedules in a fresh process, and return the traced result of the last one."""
         request = self.request(how.numbers, unlike=how.unlike, traced=how.numbers[-1], stack_at=stack_at)
         with _Worker(request, how.hash_seed, self.python if how.foreign else None) as worker:
             last = None
@@ -190,27 +205,34 @@ def check_determinism(
     each: Callable[[int], None] = lambda _runs: None,
     stop: Callable[[], bool] = lambda: False,
 ) -> DeterminismReport:
-    """Compare the digests of schedules `first` to `first + schedules - 1` in two fresh processes; see the module docstring.
+    """Compare the digests of schedules `first` to `first + schedules - 1` in two fresh processes.
 
-    `scenario` is a reference (see `explore/catalog.py`), `faults` are other kinds than its own, and `python` is another interpreter for the
-    second process, which must have Killpoint and all that the scenario needs.  `each` is told how many runs have ended, of both
-    processes together; `stop` is asked several times a second.
+    Args:
+        scenario: A scenario reference (see `explore/catalog.py`).
+        schedules: The number of schedules to compare.
+        first: The number of the first schedule.
+        seed: The campaign's seed.
+        mutant: The name of a planted bug.
+        faults: Fault kinds to use instead of the scenario's, separated by commas.
+        python: Another interpreter for the second process.  It needs Killpoint and the scenario's dependencies.
+        each: Called after each run with the total number of runs of both processes.
+        stop: Called several times a second.  The check ends early if it returns True.
 
     Raises:
-        ScenarioError: there is no such scenario.
-        WorkerError: a process ended with an error.
+        UnknownScenarioError: There is no such scenario.
+        WorkerError: A worker process failed.
     """
     numbers = tuple(range(first, first + schedules))
     kind = with_faults(find_scenario(scenario), faults)
-    question = _Question(scenario, seed, mutant, numbers, crossings(kind), faults, python)
+    parameters = _CheckParameters(scenario, seed, mutant, numbers, crossings(kind), faults, python)
     answers: tuple[dict[int, Answer], dict[int, Answer]] = ({}, {})
     differing: list[int] = []
-    backwards = question.numbers[::-1]
+    backwards = parameters.numbers[::-1]
     with (
-        _Worker(question.request(question.numbers), HASH_SEEDS[0]) as one,
-        _Worker(question.request(backwards, unlike=True), HASH_SEEDS[1], python) as other,
+        _Worker(parameters.request(parameters.numbers), HASH_SEEDS[0]) as one,
+        _Worker(parameters.request(backwards, unlike=True), HASH_SEEDS[1], python) as other,
     ):
-        for side, answer in _interleaved((one, other), stop):
+        for side, answer in _merge_results((one, other), stop):
             answers[side][answer.number] = answer
             each(len(answers[0]) + len(answers[1]))
             there = answers[1 - side].get(answer.number)
@@ -222,14 +244,14 @@ def check_determinism(
     struck = Counter(kind for answer in answers[0].values() for kind in answer.struck)
     crossed = Counter(name for answer in answers[0].values() for name in answer.crossed)
     number = min(differing, key=differing.index, default=None)
-    divergence = None if number is None else _diagnose(question, answers[0][number], answers[1][number])
+    divergence = None if number is None else _diagnose(parameters, answers[0][number], answers[1][number])
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
     never = (*(name for name in expected(kind).struck if name not in struck), *(name for name in kind.killpoints if name not in crossed))
     return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never)
 
 
-def _interleaved(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, Answer]]:
-    """The answers of several workers as they come, each with the place of its worker."""
+def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, Answer]]:
+    """Yield the results of several workers as they arrive, each with the index of its worker."""
     came: queue.SimpleQueue[tuple[int, Answer | Exception | None]] = queue.SimpleQueue()
 
     def listen(side: int) -> None:
@@ -256,7 +278,7 @@ def _interleaved(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterat
             yield side, answer
 
 
-# -- what is behind a difference ----------------------------------------------------------------------
+# -- diagnosing a difference ---------------------------------------------------------------------------
 
 
 _WORLD = (
@@ -269,8 +291,8 @@ _EARLIER = "the runs before it in the same process: something outlives a run"
 _GARBAGE = "the runs before it in the same process, or what their garbage does when it is collected: something outlives a run"
 
 
-def _diagnose(question: _Question, left: Answer, right: Answer) -> Divergence:
-    """Change one circumstance at a time, until the runs differ."""
+def _diagnose(parameters: _CheckParameters, left: Answer, right: Answer) -> Divergence:
+    """Find the cause of a difference by changing one factor at a time until the runs differ."""
     number = left.number
     digests = (left.digest, right.digest)
     if left.schedule != right.schedule:
@@ -278,37 +300,37 @@ def _diagnose(question: _Question, left: Answer, right: Answer) -> Divergence:
             number, digests, "the schedules themselves: how the scenario describes its operations is not the same twice"
         )
     one, other = HASH_SEEDS
-    reference = _Circumstances((number,), one)
-    alone = question.last_answer(reference)
-    before = _up_to(question.numbers, number)
-    after = _up_to(question.numbers[::-1], number)
+    reference = _Conditions((number,), one)
+    alone = parameters.last_answer(reference)
+    before = _up_to(parameters.numbers, number)
+    after = _up_to(parameters.numbers[::-1], number)
     circumstances = [
         (_WORLD, reference),
-        # Another hash seed moves objects in memory too, but other memory leaves hashes of strings alone.
-        (_MEMORY, _Circumstances((number,), one, unlike=True)),
-        (_HASHES, _Circumstances((number,), other)),
-        (_EARLIER, _Circumstances(before, one)),
-        (_GARBAGE, _Circumstances(after, other, unlike=True)),
+        # Test memory first: a new hash seed also moves objects, but shuffling the heap does not change string hashes.
+        (_MEMORY, _Conditions((number,), one, unlike=True)),
+        (_HASHES, _Conditions((number,), other)),
+        (_EARLIER, _Conditions(before, one)),
+        (_GARBAGE, _Conditions(after, other, unlike=True)),
     ]
-    if question.python is not None:
-        circumstances.insert(1, (_INTERPRETER, _Circumstances((number,), one, foreign=True)))
+    if parameters.python is not None:
+        circumstances.insert(1, (_INTERPRETER, _Conditions((number,), one, foreign=True)))
     for cause, how in circumstances:
-        answer = question.last_answer(how)
+        answer = parameters.last_answer(how)
         if answer.digest != alone.digest:
-            return _with_stacks(question, _compared(number, digests, cause, alone, answer), alone, reference, how)
+            return _with_stacks(parameters, _compare_traces(number, digests, cause, alone, answer), alone, reference, how)
     return Divergence(
         number, digests, f"something that did not happen again: it differed once, and in {len(circumstances)} more processes it did not"
     )
 
 
-def _with_stacks(question: _Question, found: Divergence, alone: Answer, reference: _Circumstances, how: _Circumstances) -> Divergence:
-    """The same once more under both circumstances, to see whose code makes the events; not where they differ elsewhere this time."""
+def _with_stacks(parameters: _CheckParameters, found: Divergence, alone: Answer, reference: _Conditions, how: _Conditions) -> Divergence:
+    """Repeat both runs to capture the stacks of the first differing events.  A stack is omitted if its event does not recur."""
     if found.left is None and found.right is None:
         return found
     place = next((place for place, event in enumerate(alone.events) if event == found.left), len(alone.events))
     stacks = []
     for circumstances, event in ((reference, found.left), (how, found.right)):
-        answer = question.last_answer(circumstances, stack_at=place)
+        answer = parameters.last_answer(circumstances, stack_at=place)
         same = event is not None and place < len(answer.events) and answer.events[place].kind == event.kind
         stacks.append(answer.stack if same else ())
     return msgspec.structs.replace(found, left_stack=stacks[0], right_stack=stacks[1])
@@ -318,8 +340,8 @@ def _up_to(numbers: Sequence[int], last: int) -> tuple[int, ...]:
     return tuple(numbers[: numbers.index(last) + 1])
 
 
-def _compared(number: int, digests: tuple[str, str], cause: str, left: Answer, right: Answer) -> Divergence:
-    """Where two traces part."""
+def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: Answer, right: Answer) -> Divergence:
+    """Return a `Divergence` that describes the first difference between two traces."""
     place = 0
     for one, other in zip(left.events, right.events, strict=False):
         if one != other:

@@ -1,8 +1,8 @@
-"""Confirming a failure in a fresh process, before anybody is told of it.
+"""Confirm a failure in a fresh process before it is reported.
 
-All hosts share one interpreter, so a failure may hang on something that an earlier run left behind, on the order of a set, or
-on an address.  A saved schedule is therefore replayed once by the very command that people will paste, under another hash seed;
-what is said of it is what that process saw.  Cost: one start of the interpreter and one run, about half a second.
+All hosts share one interpreter, so a failure may depend on state from an earlier run, on set order or on an address.  The saved schedule is
+therefore replayed under another hash seed, with the same command that the user will run.  Cost: one interpreter start and one run, about
+half a second.
 """
 
 from __future__ import annotations
@@ -20,34 +20,34 @@ from ...sim.record import Record
 __all__ = ["Confirmation", "confirm", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
-"""Seconds of real time after which a fresh process is given up."""
+"""The timeout of the fresh process, in seconds of real time."""
 
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """Whether a fresh process saw the same failure, and in words what it saw."""
+    """The result of a replay in a fresh process.  `same` is True if the run was identical, and `words` describes the result."""
 
     same: bool
     words: str
 
 
 def fresh_environment(hash_seed: int) -> dict[str, str]:
-    """The environment for a Python that imports what this one can import, under a given hash seed."""
+    """Return the environment for a child Python with this process's import path and the given hash seed."""
     paths = os.pathsep.join(path or str(Path.cwd()) for path in sys.path)
     return {**os.environ, "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": paths}
 
 
 def foreign_environment(hash_seed: int) -> dict[str, str]:
-    """The environment for another interpreter, which imports from packages of its own and from the folder one stands in."""
+    """Return the environment for another interpreter, which imports from its own packages and from the current folder."""
     return {**os.environ, "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": str(Path.cwd())}
 
 
 def other_hash_seed() -> int:
-    """A hash seed that is not this process's."""
+    """Return a hash seed that differs from this process's `PYTHONHASHSEED`."""
     return 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
 
 
 def confirm(path: Path, record: Record) -> Confirmation:
-    """Replay a schedule file in a fresh process and compare with the record that it was saved from."""
+    """Replay a schedule file in a fresh process, and compare the result with `record`."""
     assert record.failure is not None, "only a failure can be confirmed"
     command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json"]
     try:

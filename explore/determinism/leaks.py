@@ -1,8 +1,8 @@
-"""What outlives a run: attributes of modules and of their classes, and caches of functions, that are no longer as before the first one.
+"""Find state that outlives a run: changed module attributes, class attributes and function caches.
 
-All hosts share one interpreter, so what a module holds survives their kills, is shared between them, and is there in the next run.  Of the
-system under test every attribute is looked at; of installed packages, which hold much that matters to nobody, only what fills up or counts.
-A cached function (`functools.lru_cache`) is found wherever it is, since it is mostly no attribute's value that shows it.
+All hosts share one interpreter, so this state survives kills, is shared between hosts, and carries over to the next run.  Every attribute
+of the system under test is compared.  In installed packages only containers and counters are compared, to avoid irrelevant reports.
+`functools.lru_cache` wrappers are found through the garbage collector, wherever they are stored.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ __all__ = ["Leaks"]
 _TOOLS = {"trio"}.union(
     ("attr", "attrs", "coverage", "hypothesis", "killpoint", "msgspec", "outcome", "pluggy", "pytest", "sniffio", "sortedcontainers")
 )
-"""Packages that run the schedules: what they keep is no host's."""
+"""Packages that belong to the test harness.  Their state is ignored."""
 
-_DULL = (type, ModuleType, FunctionType, MethodType, property, classmethod, staticmethod)
+_IGNORED_TYPES = (type, ModuleType, FunctionType, MethodType, property, classmethod, staticmethod)
 _GROWING = (dict, list, set, deque, count, cycle, int)
 _CACHED = type(functools.lru_cache(lambda: None))
 _PACKAGES_DEPTH = 1
 
 
 class Leaks:
-    """What modules hold now, to be compared with what they hold later."""
+    """A snapshot of module state, for comparison after some runs."""
 
     def __init__(self, scenario: type[Scenario]) -> None:
         self._scenario = scenario
@@ -42,7 +42,7 @@ class Leaks:
         self._before = self._state()
 
     def found(self) -> Iterator[str]:
-        """Every difference in words: first attributes of the system under test, then the rest."""
+        """Yield a description of each change since the snapshot, starting with the system under test."""
         after = self._state()
         for name, text in after.items():
             if self._before.get(name) != text:
@@ -63,7 +63,7 @@ class Leaks:
         return found
 
     def _cached(self) -> dict[str, str]:
-        """How full the caches of functions are.  Those seen before are kept: the collector no longer tells of what it has frozen."""
+        """Describe the size of each function cache.  Caches found earlier are remembered, because `gc` does not list frozen objects."""
         self._caches.update((id(thing), thing) for thing in gc.get_objects() if type(thing) is _CACHED)
         found = {}
         for cache in self._caches.values():
@@ -75,7 +75,7 @@ class Leaks:
 
 
 def _is_of_the_system(name: str, module: ModuleType, scenario: type[Scenario]) -> bool:
-    """Whether a module is of the system under test, and not of Python, of a library, or of Killpoint itself."""
+    """Return True if a module belongs to the system under test rather than to Python, a library or Killpoint."""
     own = {base.__module__.partition(".")[0] for base in scenario.__mro__} - {"killpoint", "builtins"}
     if name.partition(".")[0] in own or name.startswith("killpoint.model."):
         return True
@@ -85,7 +85,7 @@ def _is_of_the_system(name: str, module: ModuleType, scenario: type[Scenario]) -
 
 
 def _is_package(name: str, module: ModuleType | None) -> bool:
-    """Whether a module may be one that hosts use: neither the standard library's nor of what runs the schedules."""
+    """Return True for a public module outside the standard library and the test harness."""
     top = name.partition(".")[0]
     return module is not None and top not in sys.stdlib_module_names and top not in _TOOLS and not top.startswith("_")
 
@@ -100,28 +100,28 @@ def _note_module(found: dict[str, str], name: str, module: ModuleType, note: Any
 
 
 def _note(found: dict[str, str], name: str, value: object) -> None:
-    if not name.rpartition(".")[2].startswith("__") and not isinstance(value, (*_DULL, _CACHED)):
-        found[name] = _shape(value, 3)
+    if not name.rpartition(".")[2].startswith("__") and not isinstance(value, (*_IGNORED_TYPES, _CACHED)):
+        found[name] = _describe(value, 3)
 
 
 def _note_if_it_grows(found: dict[str, str], name: str, value: object) -> None:
     if not name.rpartition(".")[2].startswith("__") and isinstance(value, _GROWING):
-        found[name] = _shape(value, _PACKAGES_DEPTH)
+        found[name] = _describe(value, _PACKAGES_DEPTH)
 
 
-def _shape(value: object, depth: int) -> str:
-    """A value as text: without addresses, and without the order of sets."""
+def _describe(value: object, depth: int) -> str:
+    """Return a short, stable description of a value that does not depend on addresses or set order."""
     if value is None or isinstance(value, bool | int | float | str | bytes | count | cycle):
         text = repr(value)
     elif depth == 0:
         text = type(value).__name__
     elif isinstance(value, Mapping):
-        text = "{" + ", ".join(f"{_shape(k, depth - 1)}: {_shape(v, depth - 1)}" for k, v in list(value.items())[:1000]) + "}"
+        text = "{" + ", ".join(f"{_describe(k, depth - 1)}: {_describe(v, depth - 1)}" for k, v in list(value.items())[:1000]) + "}"
         text += f" of {len(value)}"
     elif isinstance(value, set | frozenset):
-        text = "{" + ", ".join(sorted(_shape(item, depth - 1) for item in value)[:1000]) + f"}} of {len(value)}"
+        text = "{" + ", ".join(sorted(_describe(item, depth - 1) for item in value)[:1000]) + f"}} of {len(value)}"
     elif isinstance(value, list | tuple):
-        text = "[" + ", ".join(_shape(item, depth - 1) for item in value[:1000]) + f"] of {len(value)}"
+        text = "[" + ", ".join(_describe(item, depth - 1) for item in value[:1000]) + f"] of {len(value)}"
     else:
         text = f"{type(value).__name__} {_shape(getattr(value, '__dict__', {}), depth - 1)}"
     return text if len(text) <= 200 else f"{text[:60]}... ({len(text)} characters, {crc32(text.encode(errors='replace')):08x})"

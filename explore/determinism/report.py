@@ -1,4 +1,4 @@
-"""A determinism check's findings in words: the first event that differs, side by side, and what outlives a run."""
+"""Format the result of a determinism check: the first differing event and any leaked state."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ __all__ = ["divergence_lines"]
 
 
 def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
-    """What a determinism check found, for a person."""
+    """Return the lines that report a determinism check."""
     many = f"{report.compared:,} schedule{'s' if report.compared != 1 else ''} in two processes"
     head = f"{scenario}: {many} under different hash seeds, the second in reverse order{' (interrupted)' if interrupted else ''}: "
     if report.divergence is None:
@@ -18,7 +18,7 @@ def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: b
 
 
 def _covered(report: DeterminismReport) -> list[str]:
-    """What happened in the runs that were alike."""
+    """Return the lines that list the faults and kill points that the compared runs covered."""
     struck = ", ".join(f"{kind} in {count:,}" for kind, count in sorted(report.struck.items(), key=lambda item: (-item[1], item[0])))
     lines = [f"    Faults struck: {struck}."] if struck else []
     if report.crossed:

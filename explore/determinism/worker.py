@@ -1,11 +1,10 @@
-"""A process that runs schedules and says their digests: what the determinism check compares two of.
+"""The worker process of the determinism check.  It runs schedules and reports their digests.
 
-Run as `python -m killpoint.explore.determinism.worker`: one request as JSON on standard input, answers as JSON lines on standard output.
-What the scenario's modules print while they are imported goes to standard error.
+Run it as `python -m killpoint.explore.determinism.worker`.  It reads one JSON request from standard input and writes JSON lines to standard
+output.  Anything that the scenario's modules print goes to standard error.
 
-A request may ask for an **unlike** process: then memory is scattered before the first run, so that objects lie in another order
-than elsewhere, and garbage is collected after every run instead of now and then.  Runs that depend on addresses or on the
-moment of a collection differ there, where two alike processes would agree by luck.
+If the request sets `unlike`, the worker shuffles its heap first and collects garbage after every run.  This exposes runs that depend on
+addresses or on the timing of collections, which two identical processes could hide.
 """
 
 from __future__ import annotations
@@ -34,16 +33,15 @@ from .leaks import Leaks
 __all__ = ["Answer", "Event", "Request"]
 
 COLLECT_EVERY = 64
-"""Runs between two garbage collections; the process that is to be unlike the other one collects after each."""
+"""The number of runs between two garbage collections, unless the request sets `unlike`."""
 
 
 class Request(msgspec.Struct, frozen=True):
-    """Which schedules to run, in which order; `traced` is the one of which to send every event, and the stack of the one at `stack_at`.
+    """A request to run the schedules `numbers` in that order.
 
-    `faults` are other kinds than the scenario's own (see `catalog.with_faults`).
-
-    The census that schedules are drawn with comes with the request: what is compared are runs of the same schedules, also where a
-    census would differ.
+    `traced` selects the schedule whose events are returned, and `stack_at` the event whose stack is captured.  `faults` overrides the
+    scenario's fault kinds (see `catalog.with_faults`).  `census` holds the calibrated injection points, so that all workers generate the
+    same schedules even if calibration is nondeterministic.
     """
 
     scenario: str
@@ -58,7 +56,7 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One event of a trace, in text."""
+    """One trace event, with its details converted to a string."""
 
     index: int
     time: float
@@ -68,11 +66,11 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class Answer(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What became of one schedule.
+    """The result of one schedule.
 
-    `schedule` is a checksum of the schedule itself, `struck` the kinds of fault that struck and `crossed` the boundaries that were
-    crossed, `stack` the program's lines, outermost first, that made the event that was asked for.  `leaked` (of the traced one only)
-    names what outlives a run: see `leaks.py`.
+    `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
+    reached.  Only the traced schedule has `events`, `leaked` (see `leaks.py`) and `stack`, which lists the user's frames at the requested
+    event, outermost first.
     """
 
     number: int
@@ -86,20 +84,20 @@ class Answer(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def main(source: TextIO, answers: TextIO) -> None:
-    """Carry out one request."""
+    """Read one request from `source`, and write one line of JSON per schedule to `answers`."""
     request = msgspec.json.decode(source.read(), type=Request)
     scenario = with_faults(find_scenario(request.scenario), request.faults)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
     leaks = Leaks(scenario) if request.traced is not None else None
-    rebind_imported_names()  # while the collector still sees what modules hold
+    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
     gc.freeze()
     for done, number in enumerate(request.numbers):
         schedule = generate(scenario, request.seed, number, mutant=request.mutant, where=request.census).replace(scenario=request.scenario)
         traced = number == request.traced
         stack: list[str] = []
-        record = run(schedule, scenario, trace=traced, trace_to=_Watching(request.stack_at, stack) if traced else None)
+        record = run(schedule, scenario, trace=traced, trace_to=_StackCapturingTrace(request.stack_at, stack) if traced else None)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
         answer = Answer(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
@@ -110,12 +108,12 @@ def main(source: TextIO, answers: TextIO) -> None:
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()
         if done % COLLECT_EVERY == COLLECT_EVERY - 1:
-            gc.freeze()  # what has survived is in caches, and need not be looked at after every run
+            gc.freeze()  # the survivors are in caches, so later collections can skip them
     scattered.clear()
 
 
 def scatter() -> list[bytes]:
-    """Make the allocator hand out small blocks in an order that is not that of their addresses; keep the result alive."""
+    """Shuffle the allocator's free lists, so that small objects get addresses in another order.  The caller must keep the result alive."""
     random = Random(1)
     blocks = [bytes(size) for size in range(8, 480, 16) for _ in range(1500)]
     random.shuffle(blocks)
@@ -123,8 +121,8 @@ def scatter() -> list[bytes]:
     return blocks
 
 
-class _Watching(list[TraceEvent]):
-    """A trace that notes whose code made one of its events."""
+class _StackCapturingTrace(list[TraceEvent]):
+    """A trace that captures the user's stack when the event at index `place` is appended."""
 
     def __init__(self, place: int | None, stack: list[str]) -> None:
         super().__init__()
@@ -134,12 +132,12 @@ class _Watching(list[TraceEvent]):
     def append(self, event: TraceEvent) -> None:
         if len(self) == self._place:
             frames = (frame for frame in traceback.extract_stack() if is_program(frame.filename))
-            self._stack += [f"{frame.filename}:{frame.lineno} in {frame.name}" for frame in frames if not _ours(frame.filename)]
+            self._stack += [f"{frame.filename}:{frame.lineno} in {frame.name}" for frame in frames if not _is_harness_file(frame.filename)]
         super().append(event)
 
 
-def _ours(filename: str) -> bool:
-    """Of what runs the schedule, and not of a host."""
+def _is_harness_file(filename: str) -> bool:
+    """Return True for a file of `explore` or of `runpy`, which run the schedule and are not part of a host."""
     return Path(filename).resolve().is_relative_to(Path(__file__).resolve().parents[1]) or filename.startswith("<frozen runpy>")
 
 

@@ -1,9 +1,8 @@
-"""Drills: planned failures of any scenario, with a verdict and a report.
+"""Drills: planned failures of a scenario, each with a verdict and a report.
 
-A drill is steady load, one injected failure, the degraded mode that is expected, and the recovery.  `drill.py` says what one is,
-`expectations.py` how a mode is seen, `plan.py` makes its schedule, `evaluate.py` its report out of the record of the run, and `runner.py`
-goes
-through several.  Who runs the schedule, simulated or on real processes, is passed in.
+A drill applies steady load, injects one fault, and expects a degraded mode followed by recovery.  `drill.py` defines drills, and
+`expectations.py` detects the degraded mode.  `plan.py` builds the schedule, `evaluate.py` builds the report, and `runner.py` runs several
+drills.  The caller supplies the function that runs a schedule, in the simulator or on real processes.
 """
 
 from .drill import Drill, DrillError, drills_of, node_crash, partition

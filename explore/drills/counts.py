@@ -1,7 +1,7 @@
-"""What became of the calls of a drill, counted by what the scenario's own properties look at.
+"""Count the lost, duplicated, stale and pending results of a drill, using the scenario's own properties.
 
-`Durable` says what was promised and what is there, `NoDuplicates` what may be there once only, `Terminal` what is pending.  A scenario
-without such a property gives no number, and not 0.
+`Durable` defines lost items, `NoDuplicates` duplicates, and `Terminal` pending work.  Without `Durable` or `NoDuplicates`, the
+corresponding count is None rather than 0.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ __all__ = ["count_calls"]
 
 
 def count_calls(scenario: type[Scenario], record: Record, verdicts: Sequence[Verdict]) -> tuple[Counts, str]:
-    """The numbers, and what was lost by name."""
+    """Return the counts of a run, and a string that lists the lost items."""
     operations = record.history.operations
     ends = Counter(one.outcome for one in operations if one.completed_at is not None)
     calm = next((event.index for event in record.history if isinstance(event, Incident) and event.kind == "calm"), None)
@@ -43,7 +43,7 @@ def count_calls(scenario: type[Scenario], record: Record, verdicts: Sequence[Ver
 
 
 def _lost(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> list[Value] | None:
-    """Items that were acknowledged and are not there in the end; None if nobody looked."""
+    """Return the acknowledged items that the last read of the recovery phase lacks, or None if there was no such read."""
     found: list[Value] | None = None
     for prop in properties:
         if not isinstance(prop, Durable):
@@ -51,19 +51,19 @@ def _lost(properties: Iterable[Property], operations: Sequence[Operation], calm:
         promised = _selector(prop.acknowledged, arguments_of)
         surviving = _selector(prop.surviving, results_of)
         answers = [one for one in operations if calm is not None and one.ok and one.invoked > calm]
-        looks = [(one.invoked, items) for one in answers if (items := surviving(one)) is not None]
-        if not looks:
+        reads = [(one.invoked, items) for one in answers if (items := surviving(one)) is not None]
+        if not reads:
             continue
-        looked, there = looks[-1]
+        last_read, there = reads[-1]
         survivors = frozenset(there)
-        acknowledged = [one for one in operations if one.ok and one.completed is not None and one.completed < looked]
+        acknowledged = [one for one in operations if one.ok and one.completed is not None and one.completed < last_read]
         due = dict.fromkeys(item for one in acknowledged for item in promised(one) or ())
         found = [*(found or ()), *(item for item in due if item not in survivors)]
     return found
 
 
 def _duplicated(properties: Iterable[Property], operations: Sequence[Operation]) -> int | None:
-    """Items that are there more than once: in the last answer that shows any, or, where all answers must differ, in all of them."""
+    """Count the duplicates in the last response, or in all responses if the property has `across`.  Return None if none was checked."""
     number: int | None = None
     for prop in properties:
         if not isinstance(prop, NoDuplicates) or prop.select is None:
@@ -77,22 +77,22 @@ def _duplicated(properties: Iterable[Property], operations: Sequence[Operation])
 
 
 def _stale(properties: Iterable[Property], verdicts: Sequence[Verdict]) -> int | None:
-    """Answers that no order explains.  A checker stops at the first, so that 1 means at least one."""
+    """Return 1 if a linearizability check failed, 0 if all passed, and otherwise None.  A checker stops at the first violation."""
     names = {prop.name for prop in properties if isinstance(prop, Linearizable)}
     statuses = {verdict.status for verdict in verdicts if verdict.name in names}
     return 1 if Status.INVALID in statuses else None if Status.UNKNOWN in statuses or not statuses else 0
 
 
 def _pending(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> int | None:
-    """Calls that never ended, and what the last look at the system shows as pending."""
+    """Count the calls that never completed, plus the items that the last read of the recovery phase shows as pending."""
     if calm is None:
         return None
     number = sum(one.completed_at is None for one in operations)
     for prop in properties:
         if isinstance(prop, Terminal) and prop.pending is not None:
             select = _selector(prop.pending, results_of)
-            looks = [items for one in operations if one.ok and one.invoked > calm and (items := select(one)) is not None]
-            number += len(tuple(looks[-1])) if looks else 0
+            reads = [items for one in operations if one.ok and one.invoked > calm and (items := select(one)) is not None]
+            number += len(tuple(reads[-1])) if reads else 0
     return number
 
 

@@ -1,8 +1,8 @@
-"""What a drill is, and which ones a scenario has.
+"""The `Drill` type, and the lookup of a scenario's drills.
 
-A scenario that names its `roles` has two drills without further code: `node-crash` kills whoever holds the first role, `partition` cuts
-it off on a side without a majority.  In both, another host is expected to take the role over.  More are listed in
-`Scenario.drills`; one with the name of these replaces it.
+A scenario that declares `roles` gets two standard drills.  `node-crash` kills the host with the first role, and `partition` isolates that
+host on a side without a majority.  Both expect another host to take over the role.  `Scenario.drills` adds more drills, and replaces a
+standard drill of the same name.
 """
 
 from __future__ import annotations
@@ -24,29 +24,45 @@ from .expectations import Sign, observes
 __all__ = ["Drill", "DrillError", "Question", "drills_of", "node_crash", "partition", "staged"]
 
 DOWN = 3.0
-"""Seconds that the failures of the standard drills last."""
+"""Duration of the faults of the standard drills, in seconds."""
 
 Question = Callable[[Record], str | None]
-"""Looks at a run; None if all is well, else what is wrong, in a sentence."""
+"""A custom check of a run.  It returns None if the run passes, or a sentence that describes the problem."""
 
 
 class DrillError(ValueError):
-    """A drill that cannot be planned: says which, and what to change."""
+    """A drill is malformed, does not exist, or cannot be planned."""
 
 
 class Drill(msgspec.Struct, frozen=True):
-    """A planned failure.
+    """A planned failure: one fault under load, the expected degraded mode, and a deadline for recovery.
 
-    `fault` is what is injected under load; it lasts for its `duration`.  `expected` says in words which degraded mode the system must
-    reach, and `sign` how that is seen; without a sign the system must go on as before.  The system has recovered when the calls that
-    were under way have ended and a later one is acknowledged, and, if `recovery` is given, when that is seen, too: all within `within`
-    seconds of the failure.
+    The system has recovered when all calls that were in flight have completed, a later call is acknowledged, and `recovery`, if given, has
+    matched.
 
-    `load` names the operations that clients call, all that the scenario draws if there are none.  `then` are further calls and faults,
-    `at` seconds after the failure, the calls by clients of their own.  `checks` are questions besides, by what must hold; `facts` adds
-    what the report should tell.  `about` is one sentence for the report.  `variant` names a subclass of the scenario,
-    `package.module:Class`, on which the drill runs instead: for operations that only drills need.  With `killpoint`, the fault
-    waits until its target reaches `host.killpoint` of that name.
+    Args:
+        name: The name that selects the drill on the command line.
+        fault: The fault to inject.  It lasts for its `duration`.
+        expected: The expected degraded mode in words, for the report.
+        sign: Detects the degraded mode.  Create it with `observes` or `ends`.  If None, no degraded mode is required.
+        recovery: An additional condition for recovery, also from `observes` or `ends`.
+        within: The deadline for recovery, in seconds after the fault.
+        load: The names of the operations that clients call.  If empty, they call all operations with a positive weight.
+        then: Further calls and faults.  Their `at` counts from the time of `fault`, and each call gets its own client.
+        about: One sentence that describes the drill in the report.
+        variant: A subclass of the scenario to run instead, as `package.module:Class`.  Use it for operations that only drills need.
+        checks: Custom checks by name.  Each takes the run's `Record`, and returns None or a description of the problem.
+        facts: Takes the run's `Record`, and returns additional values for the report.
+        killpoint: If given, the fault waits until its target calls `host.killpoint` with this name.
+
+    Raises:
+        DrillError: An argument is invalid.
+
+    Example:
+        >>> from killpoint import faults, observes
+        >>> drill = Drill("failover", faults.Kill(target="leader", duration=3.0), sign=observes("others", role="leader"))
+        >>> drill.within
+        10.0
     """
 
     name: str
@@ -64,11 +80,7 @@ class Drill(msgspec.Struct, frozen=True):
     killpoint: str = ""
 
     def __post_init__(self) -> None:
-        """Refuses what would only fail in the middle of a run.
-
-        Raises:
-            DrillError: a field holds something else than it should.
-        """
+        """Validate the fields now, so that a mistake does not surface in the middle of a run."""
         wrong = [
             (not isinstance(self.name, str) or not self.name.strip(), f"its name is {self.name!r}: it needs one"),
             (not isinstance(self.fault, Fault), f"`fault` is a fault such as faults.Kill(target='leader'), and not {self.fault!r}"),
@@ -78,17 +90,17 @@ class Drill(msgspec.Struct, frozen=True):
             (isinstance(self.load, str), f"`load` is a tuple of operations: ({self.load!r},)"),
             (bool(self.killpoint) and not getattr(self.fault, "target", ""), "`killpoint` needs a fault with a target that can reach it"),
         ]
-        for is_wrong, said in wrong:
+        for is_wrong, message in wrong:
             if is_wrong:
-                raise DrillError(f"the drill {self.name!r}: {said}")
+                raise DrillError(f"the drill {self.name!r}: {message}")
 
 
 def staged(drill: Drill, scenario: type[Scenario]) -> type[Scenario]:
-    """The scenario that a drill runs on: its variant, if it has one.
+    """Return the scenario class that a drill runs on: the drill's variant if it has one, otherwise `scenario`.
 
     Raises:
-        DrillError: the variant is no subclass of the scenario.
-        UnknownScenarioError: it cannot be found.
+        DrillError: The variant is not a subclass of the scenario.
+        UnknownScenarioError: The variant cannot be found.
     """
     if not drill.variant:
         return scenario
@@ -99,7 +111,7 @@ def staged(drill: Drill, scenario: type[Scenario]) -> type[Scenario]:
 
 
 def node_crash(role: str) -> Drill:
-    """Whoever holds a role is killed, and another host takes over."""
+    """Return the standard drill that kills the host with `role` and expects another host to take over."""
     return Drill(
         "node-crash",
         Kill(target=role, duration=DOWN),
@@ -110,7 +122,7 @@ def node_crash(role: str) -> Drill:
 
 
 def partition(role: str) -> Drill:
-    """Whoever holds a role is cut off on a side without a majority, and the other side goes on."""
+    """Return the standard drill that isolates the host with `role` from the majority and expects another host to take over."""
     return Drill(
         "partition",
         Partition(target=role, shape="halves", duration=DOWN),
@@ -121,20 +133,20 @@ def partition(role: str) -> Drill:
 
 
 def drills_of(scenario: type[Scenario]) -> dict[str, Drill]:
-    """The drills of a scenario by name: the standard ones, then its own.
+    """Return the drills of a scenario by name, the standard drills first.
 
     Raises:
-        DrillError: its `drills` are something else.
+        DrillError: `scenario.drills` is not a sequence of drills, or cannot be imported.
     """
     standard = [make(scenario.roles[0]) for make in (node_crash, partition)] if scenario.roles else []
-    return {drill.name: drill for drill in (*standard, *_own(scenario))}
+    return {drill.name: drill for drill in (*standard, *_load_declared_drills(scenario))}
 
 
 def chosen(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]:
-    """The drills of these names; all for none.
+    """Return the drills with these names, or all drills if `names` is empty.
 
     Raises:
-        DrillError: there is no such drill, or none at all.
+        DrillError: A name is unknown, or the scenario has no drills.
     """
     known = drills_of(scenario)
     if not known:
@@ -149,7 +161,7 @@ def chosen(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]:
     return [known[name] for name in names] or [*known.values()]
 
 
-def _own(scenario: type[Scenario]) -> Sequence[Drill]:
+def _load_declared_drills(scenario: type[Scenario]) -> Sequence[Drill]:
     listed: object = scenario.drills
     if isinstance(listed, str):
         module, _, name = listed.partition(":")

@@ -1,8 +1,11 @@
-"""The report of a drill, out of the record of its run.
+"""Build the report of a drill from the record of its run, whether simulated or on real processes.
 
-The timeline is read off what clients and hosts said: the first call that took longer than any before the failure or did not succeed; the
-first host that changed what it says of itself; the degraded mode by the drill's sign; the recovery, when all calls that were under way had
-ended and a later one was acknowledged.  Nothing here knows whether the run was simulated.
+The timeline comes from the history:
+
+- symptom: the first call that was unusually slow or did not succeed
+- detected: the first host that reported a new role or mode
+- degraded: the first match of the drill's `sign`
+- recovered: all calls in flight have completed, and a later call is acknowledged
 """
 
 from __future__ import annotations
@@ -31,29 +34,28 @@ from .property_verdicts import verdicts_of
 
 __all__ = ["judged"]
 
-TOLD = ("role", "mode")
-"""What a host changes when it notices that something is wrong."""
+DETECTION_KEYS = ("role", "mode")
+"""The observed values whose change shows that a host has detected the fault."""
 
 SLOW = 3.0
-"""A call is late when it takes so many times as long as the longest before the failure, and at least `LATE` seconds."""
+"""A call is late if it takes `SLOW` times as long as the slowest call before the fault, and at least `LATE` seconds."""
 
 LATE = 0.05
 
 
 def judged(drill: Drill, record: Record, scenario: type[Scenario], *, command: str, real: bool = False) -> DrillReport:
-    """What a run that was made by a drill's schedule means.  `command` is what repeats it.
+    """Check the run of a drill and return its report.  `command` is the shell command that repeats the drill.
 
     Raises:
-        PropertyError: a property of the scenario failed to judge the run.
-        DrillError: one of the drill's own questions did.
+        PropertyError: A property of the scenario raised an exception.
     """
     kind = staged(drill, scenario).mutant(record.schedule.mutant).fitted(record.schedule.settings)
     verdicts = verdicts_of(kind, record)
-    return _Judgement(drill, record, kind, verdicts).report(command, real=real)
+    return _Evaluation(drill, record, kind, verdicts).report(command, real=real)
 
 
-class _Judgement:
-    """One run, looked at from one drill."""
+class _Evaluation:
+    """The timeline and the checks of one drill's run."""
 
     def __init__(self, drill: Drill, record: Record, kind: type[Scenario], verdicts: tuple[Verdict, ...]) -> None:
         self.drill = drill
@@ -72,7 +74,7 @@ class _Judgement:
         self.scene = Scene.of(record, since, self.strike.hosts if self.strike is not None else (), self.system)
         self.counts, self.gone = count_calls(kind, record, verdicts)
         self.degraded = drill.sign.find(self.scene) if drill.sign is not None and self.struck else None
-        self.recovered = self._recovered() if self.struck else None
+        self.recovered = self._find_recovery() if self.struck else None
 
     # -- the report -------------------------------------------------------------------------------
 
@@ -125,10 +127,10 @@ class _Judgement:
         if self.strike is not None and self.struck:
             yield Moment("injected", self.strike.time, f"{self._fault()[0]}: {strike_text(self.strike)}")
             for kind, seen in (
-                ("symptom", self._symptom()),
-                ("detected", self._detected()),
+                ("symptom", self._find_symptom()),
+                ("detected", self._find_detection()),
                 ("degraded", self.degraded),
-                ("failover", self._failover()),
+                ("failover", self._find_failover()),
                 ("recovered", self.recovered),
             ):
                 if seen is not None:
@@ -141,52 +143,52 @@ class _Judgement:
         if self.calm is not None:
             yield Moment("calm", self.calm.time, "every fault has ended, every host runs")
 
-    def _before(self) -> list[Operation]:
-        """The calls that had ended when the failure struck."""
+    def _calls_before_fault(self) -> list[Operation]:
+        """Return the calls that completed before the fault was injected."""
         return [one for one in self.record.history.operations if self.scene.ends.get(one.id, self.scene.since + 1) < self.scene.since]
 
-    def _late(self) -> float:
-        """Seconds that no call took before the failure, by far."""
+    def _late_threshold(self) -> float:
+        """Return the latency, in seconds, above which a call counts as late."""
         assert self.strike is not None
-        planned = self.record.schedule.actions[self.strike.action].at  # what begins with the burst is no measure
-        steady = [one for one in self._before() if one.ok and one.invoked_at < planned]
+        planned = self.record.schedule.actions[self.strike.action].at  # calls of the burst would distort the baseline
+        steady = [one for one in self._calls_before_fault() if one.ok and one.invoked_at < planned]
         took = [one.completed_at - one.invoked_at for one in steady if one.completed_at is not None]
         return max(SLOW * max(took, default=0.0), LATE)
 
-    def _symptom(self) -> Sighting | None:
-        """The first moment at which a client could tell: a call was late, or did not succeed."""
+    def _find_symptom(self) -> Sighting | None:
+        """Return the first moment at which a client could notice the fault: a call was late or did not succeed."""
         assert self.strike is not None
-        late, found = self._late(), []
+        late, found = self._late_threshold(), []
         for one in self.scene.operations:
             assert one.completed_at is not None
             overdue = one.invoked_at + late
             if one.completed_at > overdue:
-                found.append(Sighting(0, max(overdue, self.strike.time), f"{_called(one)} has no answer after {duration(round(late, 3))}"))
+                found.append(Sighting(0, max(overdue, self.strike.time), f"{_format_call(one)} has no answer after {duration(round(late, 3))}"))
             elif one.outcome is not Outcome.OK:
-                found.append(Sighting(0, one.completed_at, f"{_called(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
+                found.append(Sighting(0, one.completed_at, f"{_format_call(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
         return min(found, key=lambda seen: seen.time, default=None)
 
-    def _detected(self) -> Sighting | None:
-        """The first host that changed its mind on what it is; one that has started again since only says what it is now."""
-        said: dict[str, dict[str, object]] = {host: {} for host in self.system}
+    def _find_detection(self) -> Sighting | None:
+        """Return the first change of a host's role or mode after the fault.  Hosts that have restarted since are ignored."""
+        observed: dict[str, dict[str, object]] = {host: {} for host in self.system}
         for event in self.record.history:
             if isinstance(event, Incident) and event.kind == "restart" and event.index > self.scene.since:
-                said.pop(event.host or "", None)
-            if not isinstance(event, Observe) or event.host not in said:
+                observed.pop(event.host or "", None)
+            if not isinstance(event, Observe) or event.host not in observed:
                 continue
-            known = said[event.host]
-            changed = [f"{key}={event.values[key]}" for key in TOLD if key in event.values and event.values[key] != known.get(key)]
+            known = observed[event.host]
+            changed = [f"{key}={event.values[key]}" for key in DETECTION_KEYS if key in event.values and event.values[key] != known.get(key)]
             if changed and event.index > self.scene.since:
                 return Sighting(event.index, event.time, f"{event.host} says {' '.join(changed)}")
             known.update(event.values)
-        return self.degraded if isinstance(self.drill.sign, Observes) else None  # what a client saw, the system need not know
+        return self.degraded if isinstance(self.drill.sign, Observes) else None  # a client's error does not prove detection
 
-    def _failover(self) -> Sighting | None:
-        """Return the moment at which a host that was not struck took over the first role from one that was, or None."""
+    def _find_failover(self) -> Sighting | None:
+        """Return the moment at which an unaffected host took over the first role from a host that the fault hit, or None."""
         if not self.kind.roles:
             return None
         role = self.kind.roles[0]
-        holders: dict[str, None] = {}  # The hosts that held the role when the failure struck.
+        holders: dict[str, None] = {}  # the hosts that held the role when the fault was injected
         for event in self.record.history:
             if not isinstance(event, Observe) or event.host not in self.system or "role" not in event.values:
                 continue
@@ -199,8 +201,8 @@ class _Judgement:
                 return Sighting(event.index, event.time, f"{event.host} takes over as {role} from {' '.join(old)}") if old else None
         return None
 
-    def _recovered(self) -> Sighting | None:
-        """All calls that were under way have ended, a later one is acknowledged, and what the drill asks for is seen."""
+    def _find_recovery(self) -> Sighting | None:
+        """Return the moment at which the system recovered, as `Drill` defines it, or None."""
         since = self.scene.since if self.degraded is None else self.degraded.index
         ends = self.scene.ends
         begun = [one for one in self.record.history.operations if one.invoked < self.scene.since]
@@ -212,7 +214,7 @@ class _Judgement:
         if not later:
             return None
         first = later[0]
-        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_called(first)} is acknowledged")]
+        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_format_call(first)} is acknowledged")]
         if self.drill.recovery is not None:
             seen = self.drill.recovery.find(self.scene.later(since))
             if seen is None:
@@ -224,61 +226,61 @@ class _Judgement:
     # -- the checks -------------------------------------------------------------------------------
 
     def _checks(self) -> Iterator[Check]:
-        yield self._steady()
-        yield self._injected()
+        yield self._check_steady()
+        yield self._check_injected()
         if self.struck:
             if self.drill.sign is not None:
-                yield self._reached()
-            yield self._in_time()
-            yield self._fresh()
+                yield self._check_degraded()
+            yield self._check_deadline()
+            yield self._check_last_call()
         if self.counts.lost is not None:
-            yield _zero("nothing acknowledged is lost", self.counts.lost, self.gone)
+            yield _check_zero("nothing acknowledged is lost", self.counts.lost, self.gone)
         if self.counts.duplicated is not None:
-            yield _zero("nothing is there twice", self.counts.duplicated, "")
-        yield self._properties()
+            yield _check_zero("nothing is there twice", self.counts.duplicated, "")
+        yield self._check_properties()
         for name, question in self.drill.checks.items():
             wrong = question(self.record)
             yield Check(name, Status.VALID if wrong is None else Status.INVALID, wrong or "yes")
 
-    def _steady(self) -> Check:
+    def _check_steady(self) -> Check:
         name = "steady before the failure"
         if not self.struck:
             return Check(name, Status.UNKNOWN, "there was no failure before which it could be")
-        before = self._before()
+        before = self._calls_before_fault()
         if not any(one.ok for one in before):
             return Check(name, Status.INVALID, "no call had an answer")
         unknown = [one for one in before if one.outcome is Outcome.INFO]
         if unknown:
             return Check(name, Status.INVALID, f"{len(unknown)} of {counted(len(before), 'call')} had no answer")
         longest = max((one.completed_at or 0.0) - one.invoked_at for one in before)
-        return Check(name, Status.VALID, f"{counted(len(before), 'call')} answered, the slowest in {_short(longest)}")
+        return Check(name, Status.VALID, f"{counted(len(before), 'call')} answered, the slowest in {_format_seconds(longest)}")
 
-    def _injected(self) -> Check:
+    def _check_injected(self) -> Check:
         name = "the failure strikes"
         if self.strike is None:
             return Check(name, Status.UNKNOWN, "the run ended before its time")
         if not self.struck:
             return Check(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
-        return Check(name, Status.VALID, f"{strike_text(self.strike)}, at {_short(self.strike.time)}")
+        return Check(name, Status.VALID, f"{strike_text(self.strike)}, at {_format_seconds(self.strike.time)}")
 
-    def _reached(self) -> Check:
+    def _check_degraded(self) -> Check:
         assert self.drill.sign is not None
         assert self.strike is not None
         if self.degraded is not None:
-            after = _short(self.degraded.time - self.strike.time)
+            after = _format_seconds(self.degraded.time - self.strike.time)
             return Check(self.drill.expected, Status.VALID, f"{clean(self.degraded.text, 200)}, {after} after the failure")
         return Check(self.drill.expected, Status.INVALID, f"not seen; instead {clean(self.drill.sign.instead(self.scene), 300)}")
 
-    def _in_time(self) -> Check:
+    def _check_deadline(self) -> Check:
         assert self.strike is not None
         name = f"recovered within {duration(self.drill.within)}"
         if self.recovered is None:
             return Check(name, Status.UNKNOWN if self.calm is None else Status.INVALID, "it did not recover while the run lasted")
         took = self.recovered.time - self.strike.time
-        return Check(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_short(took)}")
+        return Check(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_format_seconds(took)}")
 
-    def _fresh(self) -> Check:
-        """The last call of the schedule, when all should be over."""
+    def _check_last_call(self) -> Check:
+        """Check that the last call of the main operation succeeded.  It is made after the system should have recovered."""
         name = "a fresh request is accepted"
         until = self.calm.index if self.calm is not None else self.record.statistics.events + 1
         calls = [one for one in self.record.history.operations if one.function == self.main and one.invoked < until]
@@ -287,7 +289,7 @@ class _Judgement:
         last = calls[-1]
         return Check(name, Status.VALID if last.ok else Status.INVALID, clean(last.describe(), 200))
 
-    def _properties(self) -> Check:
+    def _check_properties(self) -> Check:
         failing = [verdict for verdict in self.verdicts if verdict.status is Status.INVALID]
         undecided = [verdict for verdict in self.verdicts if verdict.status is Status.UNKNOWN]
         name = "every property holds"
@@ -315,16 +317,16 @@ class _Judgement:
             for host in cut.inside:
                 if host in lanes:
                     lanes[host].append(Stretch(times[cut.top], times[min(cut.bottom, len(events))], "cut", "cut off"))
-        return tuple(Lane(host, tuple(_joined(stretches))) for host, stretches in lanes.items())
+        return tuple(Lane(host, tuple(_merge_stretches(stretches))) for host, stretches in lanes.items())
 
     def _bars(self) -> Iterator[Bar]:
         for one in self.record.history.operations:
             took = (one.completed_at if one.completed_at is not None else self.record.ended) - one.invoked_at
-            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _called(one))
+            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _format_call(one))
 
 
-def _joined(stretches: list[Stretch]) -> Iterator[Stretch]:
-    """In order of time, neighbours that say the same made into one: a term that changes is no other role."""
+def _merge_stretches(stretches: list[Stretch]) -> Iterator[Stretch]:
+    """Merge adjacent stretches with the same kind and label, so that a new term does not look like a new role."""
     last: dict[str, Stretch] = {}
     for one in sorted(stretches, key=lambda stretch: (stretch.begin, stretch.end)):
         track = "role" if one.kind == "role" else one.kind
@@ -338,15 +340,15 @@ def _joined(stretches: list[Stretch]) -> Iterator[Stretch]:
     yield from last.values()
 
 
-def _called(operation: Operation) -> str:
+def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 120)
 
 
-def _zero(name: str, number: int, which: str) -> Check:
+def _check_zero(name: str, number: int, which: str) -> Check:
     if not number:
         return Check(name, Status.VALID, "0")
     return Check(name, Status.INVALID, f"{number}{f': {which}' if which else ''}")
 
 
-def _short(seconds: float) -> str:
+def _format_seconds(seconds: float) -> str:
     return f"{seconds:.3f} s"

@@ -1,8 +1,7 @@
-"""Signs: how a degraded mode, or its end, is seen in the record of a run.
+"""Signs: conditions that detect a degraded mode, or its end, in the record of a run.
 
-A drill says what it expects in words, and by which sign that shows.  `observes` looks at what hosts say of themselves, `ends` at how
-clients' calls end.  If a sign is not there, the drill fails, and the sign says what was there instead.  A sign of your own is a class
-with `find` and `instead`.
+`observes` matches values that hosts report with `host.observe`.  `ends` matches the outcomes of client calls.  If a sign does not match,
+the drill fails and reports what happened instead.  A custom sign is a class with the methods `find` and `instead`.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ from ...sim.record import Record
 
 __all__ = ["Ends", "Observes", "Scene", "Sighting", "Sign", "ends", "observes"]
 
-WHO = ("others", "struck", "any")
+HOST_SELECTORS = ("others", "struck", "any")
 
 
 class Sighting(msgspec.Struct, frozen=True):
-    """A sign was seen: the event's place in the order of the run, its time (seconds), and a sentence."""
+    """A match of a sign: the index of the event, its time in seconds, and a description."""
 
     index: int
     time: float
@@ -30,57 +29,64 @@ class Sighting(msgspec.Struct, frozen=True):
 
 
 class Scene(msgspec.Struct, frozen=True):
-    """What a sign looks at: the run from the event `since` on.  `struck` are the hosts that the failure struck, `system` all of them."""
+    """The part of a run that a sign examines.
+
+    Attributes:
+        record: The whole run.
+        since: Only events with a greater index belong to the scene.
+        struck: The hosts that the fault hit.
+        system: All hosts of the system.
+    """
 
     record: Record
     since: int
     struck: tuple[str, ...]
     system: tuple[str, ...]
     ends: Mapping[int, int]
-    """With which event each call ended for its client; a call that timed out has one, too."""
+    """The index of each call's completion event, by operation id.  A call that timed out has one too."""
 
     @classmethod
     def of(cls, record: Record, since: int, struck: tuple[str, ...], system: tuple[str, ...]) -> Scene:
-        """The scene of a run from an event on."""
+        """Return the scene that begins after the event with index `since`."""
         return cls(record, since, struck, system, {event.operation: event.index for event in record.history if isinstance(event, Complete)})
 
     @property
     def events(self) -> Iterator[Event]:
-        """What happened since, in order."""
+        """The events after `since`, in order."""
         return (event for event in self.record.history if event.index > self.since)
 
     @property
     def operations(self) -> Iterator[Operation]:
-        """Calls of clients that were open then, or began later, and have ended, by their ends."""
+        """The client calls that completed after `since`, in order of completion."""
         later = [operation for operation in self.record.history.operations if self.ends.get(operation.id, 0) > self.since]
         return iter(sorted(later, key=lambda operation: self.ends[operation.id]))
 
     def later(self, since: int) -> Scene:
-        """The same from a later event on."""
+        """Return a copy of this scene that begins after the event with index `since`."""
         return msgspec.structs.replace(self, since=since)
 
 
 @runtime_checkable
 class Sign(Protocol):
-    """How something is seen in a run."""
+    """A condition that a drill looks for in a run."""
 
     def find(self, scene: Scene) -> Sighting | None:
-        """Where it is first seen, None if nowhere."""
+        """Return the first match in the scene, or None."""
         ...
 
     def instead(self, scene: Scene) -> str:
-        """What was seen instead, as a phrase: `n2 said role='follower'`."""
+        """Describe what happened when there was no match, as a phrase such as `n2 said role='follower'`."""
         ...
 
 
 class Observes(msgspec.Struct, frozen=True):
-    """Some host says this of itself; see `observes`."""
+    """A sign that matches when a host reports certain values.  See `observes`."""
 
     values: Mapping[str, Value]
     by: str = "any"
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first host that says all of it."""
+        """Return the first observation after which a selected host has all of `values`, or None."""
         said: dict[str, dict[str, Value]] = {}
         for event in scene.record.history:
             if isinstance(event, Incident) and event.kind in ("start", "restart") and event.host is not None:
@@ -90,34 +96,34 @@ class Observes(msgspec.Struct, frozen=True):
             known = said.setdefault(event.host, {})
             known.update(event.values)
             news = self.values.keys() & event.values.keys()
-            if event.index > scene.since and news and self._means(event.host, scene) and self.values.items() <= known.items():
-                return Sighting(event.index, event.time, f"{event.host} says {_pairs(self.values)}")
+            if event.index > scene.since and news and self._selects(event.host, scene) and self.values.items() <= known.items():
+                return Sighting(event.index, event.time, f"{event.host} says {_format_values(self.values)}")
         return None
 
-    def _means(self, host: str, scene: Scene) -> bool:
+    def _selects(self, host: str, scene: Scene) -> bool:
         return host in scene.system and (self.by == "any" or (host in scene.struck) is (self.by == "struck"))
 
     def instead(self, scene: Scene) -> str:
-        """The last words of each host that was meant."""
-        last: dict[str, dict[str, Value]] = {host: {} for host in scene.system if self._means(host, scene)}
+        """Describe the last values that each selected host reported."""
+        last: dict[str, dict[str, Value]] = {host: {} for host in scene.system if self._selects(host, scene)}
         for event in scene.events:
             if isinstance(event, Observe) and event.host in last:
                 last[event.host] |= {key: event.values[key] for key in self.values if key in event.values}
-        said = [f"{host} said {_pairs(values)}" for host, values in last.items() if values]
+        said = [f"{host} said {_format_values(values)}" for host, values in last.items() if values]
         silent = [host for host, values in last.items() if not values]
         said += [f"{' '.join(silent)} said nothing of {', '.join(self.values)}"] if silent else []
         return "; ".join(said) or "there was no other host"
 
 
 class Ends(msgspec.Struct, frozen=True):
-    """Some call ends like this; see `ends`."""
+    """A sign that matches when a client call has a certain outcome.  See `ends`."""
 
     function: str
     outcome: Outcome
     error: str = ""
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first such call, by its end."""
+        """Return the first matching call in order of completion, or None."""
         for operation in scene.operations:
             fits = operation.function == self.function and operation.outcome is self.outcome
             if fits and self.error in (operation.error or ""):
@@ -126,39 +132,59 @@ class Ends(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:
-        """How the calls of this operation ended."""
+        """Describe the most common outcomes of the operation's calls."""
         ends = Counter(
             f"{operation.outcome.value}{f' ({operation.error})' if operation.error else ''}"
             for operation in scene.operations
             if operation.function == self.function
         )
-        told = ", ".join(f"{count} {how}" for how, count in ends.most_common(4))
-        return f"{self.function} ended: {told}" if told else f"{self.function} was not called"
+        summary = ", ".join(f"{count} {how}" for how, count in ends.most_common(4))
+        return f"{self.function} ended: {summary}" if summary else f"{self.function} was not called"
 
 
 def observes(by: str = "any", **values: Value) -> Observes:
-    """A host says this of itself: `observes(role="leader")`.
+    """Return a sign that matches when a host reports these values with `host.observe`.
 
-    `by` is who: `others` than those that the failure struck, the `struck` ones, or `any` host of the system.
+    Args:
+        by: The hosts to consider: `"struck"` for those that the fault hit, `"others"` for the rest, or `"any"`.
+        **values: The values that one host must have reported.
+
+    Returns:
+        A sign for the `sign` or `recovery` of a `Drill`.
 
     Raises:
-        ValueError: `by` is something else, or there is nothing to say.
+        ValueError: `by` is invalid, or no values are given.
+
+    Example:
+        >>> observes("others", role="leader")
+        Observes(values={'role': 'leader'}, by='others')
     """
-    if by not in WHO:
-        raise ValueError(f"by is {by!r}: it is one of {', '.join(WHO)}")
+    if by not in HOST_SELECTORS:
+        raise ValueError(f"by is {by!r}: it is one of {', '.join(HOST_SELECTORS)}")
     if not values:
         raise ValueError("observes needs what a host says, for example role='leader'")
     return Observes(values, by)
 
 
 def ends(function: str, outcome: str = "fail", error: str = "") -> Ends:
-    """A call of an operation ends so: `ends("write", "fail", "read-only")`, where the error contains the text.
+    """Return a sign that matches when a client call completes with this outcome.
+
+    Args:
+        function: The name of the operation.
+        outcome: `"ok"`, `"fail"` or `"info"`.
+        error: A string that the call's error message must contain.
+
+    Returns:
+        A sign for the `sign` or `recovery` of a `Drill`.
 
     Raises:
-        ValueError: the outcome is not `ok`, `fail` or `info`.
+        ValueError: `outcome` is invalid.
+
+    Example:
+        >>> sign = ends("write", "fail", "read-only")
     """
     return Ends(function, Outcome(outcome), error)
 
 
-def _pairs(values: Mapping[str, Value]) -> str:
+def _format_values(values: Mapping[str, Value]) -> str:
     return " ".join(f"{key}={render(value)}" for key, value in values.items())

@@ -1,13 +1,11 @@
-"""The schedule of a drill: steady load, the failure in the middle of a burst, load through the recovery, one fresh request.
+"""Build the schedule of a drill: steady load, a fault during a burst of calls, load during recovery, and one last call.
 
-A quarter of the calls come one after another before the failure, which shows what is normal; half of them at once, so that many are under
-way when it strikes; the rest while the system is degraded and recovers.  The last call comes when everything should be over.  There are as
-many clients as it takes for no call to wait for another.
+A quarter of the calls precede the fault and establish normal latency.  Half start at once, so that many are in flight when the fault is
+injected.  The rest arrive while the system is degraded or recovering.  There are enough clients that no call waits for another.
 
-The failure strikes when the work of the burst is done and the first answer about to be sent: what clients then ask for again has happened
-already.  That moment is found by a **rehearsal**: the schedule is simulated without its failure, and what the holder of the role sends up
-to that answer is counted.  The failure then waits for so many sends, which is about the same moment on real processes, though they take
-longer for everything.
+A fault that targets a role is injected just before the first response to the burst is sent, so clients retry work that is already done.  A
+dry run without the fault counts the messages that the target sends up to that response.  The fault then waits for that many sends, which
+marks about the same point on real processes, although they are slower.
 """
 
 from __future__ import annotations
@@ -30,29 +28,29 @@ from .drill import Drill, DrillError, staged
 __all__ = ["main_operation", "planned"]
 
 BEGIN = 1.0
-"""Seconds that a system gets to start."""
+"""Seconds that the system gets to start before the first call."""
 
 STEADY = 1.5
-"""Seconds of load before the failure, at least; likewise between its end and the last call."""
+"""Minimum seconds of load before the fault and after its end.  The last call follows after the same delay."""
 
 FASTEST = 40.0
-"""Calls of the main operation a second, but for the burst."""
+"""Maximum rate of the main operation before the burst, in calls per second."""
 
 HELD = 3.0
-"""Seconds of load under a failure that has no end of its own."""
+"""Seconds of load under a fault that has no duration."""
 
 PAUSE = 0.5
-"""Seconds that a client rests after the longest time that its call can take."""
+"""Seconds that a client stays unused after its call's timeout."""
 
 NOISE = Noise(latency=1.0, tasks=0.05)
-"""Messages take different times, so that another seed is another run."""
+"""Random latencies and task order, so that different seeds give different runs."""
 
 
 def main_operation(drill: Drill, scenario: type[Scenario]) -> OperationSpec:
-    """The operation of which a drill's number of requests speaks: the one that is called most, the first of several.
+    """Return the operation that `requests` counts: the first one with the highest weight in the drill's load.
 
     Raises:
-        DrillError: the drill calls an operation that the scenario does not have, or there is none to call.
+        DrillError: The drill names an unknown operation, or the scenario has no operation to call.
     """
     return max(_load(drill, scenario), key=lambda spec: spec.weight)
 
@@ -78,13 +76,20 @@ def planned(
     mutant: str | None = None,
     reference: str | None = None,
 ) -> Schedule:
-    """The schedule of a drill with so many calls of its main operation, on so many hosts; a pure function of its arguments.
+    """Return the schedule of a drill.  It depends only on the arguments.  Cost: at most one short simulated run.
 
-    `scenario` is the class without the mutant.  Cost: a short simulated run, for the rehearsal.
+    Args:
+        drill: The drill to plan.
+        scenario: The scenario class, without the mutant applied.
+        requests: The number of calls of the main operation, not counting the last call.
+        hosts: The number of hosts, or None for the scenario's default.
+        seed: Determines the arguments of the calls and the noise.
+        mutant: The name of a planted bug.
+        reference: The scenario reference to store in the schedule.
 
     Raises:
-        DrillError: there is nothing to call, or `requests` is less than 1.
-        ScenarioError: the scenario has no such mutant, or cannot have so many hosts.
+        DrillError: There is no operation to call, or `requests` is less than 1.
+        ScenarioError: The scenario has no such mutant, or does not support that many hosts.
     """
     if requests < 1:
         raise DrillError(f"a drill needs at least 1 request, not {requests}")
@@ -100,19 +105,19 @@ def planned(
     times: list[tuple[float, OperationSpec]] = []
     for spec in load:
         if spec.name == main.name:
-            times += [(at, spec) for at in _of_main(requests, injected, calmed)]
+            times += [(at, spec) for at in _main_call_times(requests, injected, calmed)]
         else:
             count = round(requests * spec.weight / (main.weight or 1.0))
-            times += [(at, spec) for at in _even(count, BEGIN, calmed)]
+            times += [(at, spec) for at in _spread_evenly(count, BEGIN, calmed)]
     times.sort(key=lambda call: call[0])
     times.append((calmed + STEADY, main))
-    calls, clients = _given(times, random)
+    calls, clients = _assign_clients(times, random)
     then: list[Inject] = []
     for action in drill.then:
         at = round(injected + action.at, 4)
         if isinstance(action, Inject):
             then.append(msgspec.structs.replace(action, at=at))
-        else:  # by a client of its own, which is free whatever the others wait for
+        else:  # a new client, because all the others may be blocked
             clients += 1
             calls.append(msgspec.structs.replace(action, at=at, client=f"c{clients}"))
     calls.sort(key=lambda call: call.at)
@@ -121,24 +126,24 @@ def planned(
     settings |= {CLIENTS: clients} if clients > kind.clients else {}
     schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=NOISE, settings=settings, mutant=mutant, uptime=UPTIME)
     schedule = schedule.replace(persistence=scenario.persistence)
-    boundary = _boundary(drill, scenario, schedule, injected)
+    boundary = _find_injection_point(drill, scenario, schedule, injected)
     actions: list[Action] = [*calls, Inject(injected, drill.fault, boundary), *then]
-    return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))  # stable: the failure comes after the burst
+    return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))  # stable: the fault follows the burst
 
 
-def _of_main(requests: int, injected: float, calmed: float) -> list[float]:
-    """A quarter before the failure, half of them as it strikes, the rest after it."""
+def _main_call_times(requests: int, injected: float, calmed: float) -> list[float]:
+    """Return the times of the main operation's calls: a quarter before the fault, half at the fault, and the rest after it."""
     before = (requests + 3) // 4
     burst = requests // 2
-    return [*_even(before, BEGIN, injected), *[injected] * burst, *_even(requests - before - burst, injected + 0.05, calmed)]
+    return [*_spread_evenly(before, BEGIN, injected), *[injected] * burst, *_spread_evenly(requests - before - burst, injected + 0.05, calmed)]
 
 
-def _even(count: int, begin: float, end: float) -> list[float]:
+def _spread_evenly(count: int, begin: float, end: float) -> list[float]:
     return [round(begin + (end - begin) * place / count, 4) for place in range(count)]
 
 
-def _given(times: Sequence[tuple[float, OperationSpec]], random: Random) -> tuple[list[Call], int]:
-    """The calls, each with its arguments and a client that has nothing else to do; and how many clients that takes."""
+def _assign_clients(times: Sequence[tuple[float, OperationSpec]], random: Random) -> tuple[list[Call], int]:
+    """Draw the arguments of each call and assign it to an idle client.  Return the calls and the number of clients."""
     idle: list[int] = []
     busy: list[tuple[float, int]] = []
     number = clients = 0
@@ -160,8 +165,8 @@ def _given(times: Sequence[tuple[float, OperationSpec]], random: Random) -> tupl
     return calls, clients
 
 
-def _boundary(drill: Drill, scenario: type[Scenario], schedule: Schedule, injected: float) -> Boundary | None:
-    """Return the drill's kill point, or the send at which the holder of a role is struck.  None means that the fault strikes at its time.
+def _find_injection_point(drill: Drill, scenario: type[Scenario], schedule: Schedule, injected: float) -> Boundary | None:
+    """Return the injection point of the fault: the drill's kill point, or a send by the target.  None means a timed fault.
 
     Raises:
         DrillError: The scenario lists its kill points, and the drill's is not among them.
@@ -188,8 +193,8 @@ def _boundary(drill: Drill, scenario: type[Scenario], schedule: Schedule, inject
         calls = [event for event in world.history if isinstance(event, Invoke) and event.time == injected]
         begun = {event.operation for event in calls if event.function == main}
         known = len(world.history)
-        world.run_until(lambda: _answered(world.history[known:], begun) is not None, within=1.0)
-        client = _answered(world.history[known:], begun)
+        world.run_until(lambda: _first_answered_client(world.history[known:], begun) is not None, within=1.0)
+        client = _first_answered_client(world.history[known:], begun)
         sends = [event for event in world.trace or () if event.kind == "send" and event.host == holder.name and event.time >= injected]
         answers = [place for place, event in enumerate(sends, 1) if event.detail["to"] == client]
         return Boundary(target, "send", answers[-1] if answers else max(len(sends), 1))
@@ -197,7 +202,7 @@ def _boundary(drill: Drill, scenario: type[Scenario], schedule: Schedule, inject
         session.close()
 
 
-def _answered(events: Iterable[Event], begun: Container[int]) -> str | None:
-    """The client of the first of these calls that has succeeded."""
+def _first_answered_client(events: Iterable[Event], begun: Container[int]) -> str | None:
+    """Return the client of the first call in `begun` that succeeded, or None."""
     ended = (event for event in events if isinstance(event, Complete) and event.outcome is Outcome.OK)
     return next((event.process for event in ended if event.operation in begun), None)

@@ -1,7 +1,7 @@
-"""What the properties of a scenario say of a run that is over.
+"""Check the properties of a scenario on a finished run.
 
-A drill looks at the whole run, so its properties are asked afterwards, and one that fails leaves the others their say.  Linearizability is
-decided by one search over all that is known in the end, which takes milliseconds where following every event of a burst takes seconds.
+A drill needs the whole run, so its properties are checked afterwards, and one violation does not stop the other checks.  Linearizability is
+checked by a single search over the final history.  That takes milliseconds, whereas checking a burst event by event takes seconds.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from ...sim.user_errors import told
 __all__ = ["verdicts_of"]
 
 BUDGET = 100_000
-"""Steps of a search for an order, of which a run without a violation takes a thousand; others are told by other properties, too."""
+"""Maximum steps of the linearizability search.  A correct run needs about a thousand."""
 
 
 def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]:
-    """The verdicts of all properties of a scenario, after those that the record has.
+    """Return the verdicts that the record already has, followed by those of the scenario's properties.
 
     Raises:
-        PropertyError: one failed to judge the run.
+        PropertyError: A property raised an exception.
     """
     properties: list[Property] = [NoCrash(), *scenario.properties]
     if record.schedule.budget == "quorum-safe":

@@ -1,4 +1,4 @@
-"""Going through drills: each is planned, run, and judged; one that crashes does not stop the others."""
+"""Plan, run and check a series of drills.  An exception in one drill does not stop the others."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ __all__ = ["Ended", "Runner", "StoppedError", "conduct", "simulated"]
 
 
 class StoppedError(Exception):
-    """Somebody has stopped the run of a drill, of which nothing can be said then."""
+    """The run of a drill was interrupted, so the drill has no result."""
 
 
 Runner = Callable[[Drill, Schedule], Record]
-"""Carries out the schedule of a drill: in a simulation, or on real processes."""
+"""A function that runs a drill's schedule, in the simulator or on real processes."""
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """How a drill ended: with a report, or with the error that kept it from one."""
+    """The result of a drill: a report, or the exception that prevented one."""
 
     drill: Drill
     schedule: Schedule | None = None
@@ -37,12 +37,12 @@ class Ended(msgspec.Struct, frozen=True):
 
     @property
     def status(self) -> Status:
-        """A drill that crashed has failed."""
+        """The status of the report.  A drill that raised an exception is invalid."""
         return self.report.status if self.report is not None else Status.INVALID
 
     @property
     def reason(self) -> str:
-        """Why it did not pass, in a sentence; empty if it did."""
+        """The reason why the drill did not pass, or an empty string."""
         if self.report is not None:
             return self.report.reason
         return f"crashed: {told(self.error)}" if self.error is not None else ""
@@ -58,7 +58,10 @@ def conduct(
     real: bool = False,
     stop: Callable[[], bool] = lambda: False,
 ) -> Iterator[Ended]:
-    """Run drills one after another; `command` is what repeats one.  `stop` is asked before each."""
+    """Run drills in order and yield their results.
+
+    `command` returns the shell command that repeats a drill.  `stop` is called before each drill, and ends the series by returning True.
+    """
     for drill in drills:
         if stop():
             return
@@ -69,7 +72,7 @@ def conduct(
             report = judged(drill, record, scenario, command=command(drill), real=real)
         except StoppedError:
             return
-        except Exception as error:  # noqa: BLE001  # of the scenario, its properties or faults; the others go on
+        except Exception as error:  # noqa: BLE001  # user code may raise anything, and the other drills must still run
             yield Ended(drill, schedule, error=error)
         else:
             yield Ended(drill, schedule, report)
@@ -82,12 +85,12 @@ def simulated(
     each: Callable[[float], None] = lambda _seconds: None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Record:
-    """Run a schedule in the simulation, to its end whatever is violated; the record has no verdicts yet.
+    """Simulate a schedule to its end without checking properties, and return the record.
 
-    `each` is told the virtual time, and `stop` is asked between two actions.
+    `each` is called with the virtual time after every action.  `stop` is called before every action.
 
     Raises:
-        StoppedError: `stop` said so.
+        StoppedError: `stop` returned True.
     """
     session = Session.under(schedule, scenario, judge=False)
     try:
