@@ -1,6 +1,7 @@
-"""Arming faults late: a fault that waits for the 18th crossing of a boundary depends on whatever makes the 17 before it.
+"""Arm faults as late as possible, so that earlier actions can be deleted.
 
-Armed just before it strikes, it waits for one of the next, and what came before may go.
+A fault that waits for the 18th hit of an injection point depends on whatever causes the first 17.  If it is armed just before it fires,
+that dependency is gone.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from ...sim.session import Session
 __all__ = ["armed_late"]
 
 EARLIER = 0.0005
-"""Seconds before the strike: less than a message takes."""
+"""How many seconds before its injection a fault is armed.  This is no longer than a message takes."""
 
 
 def armed_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Strike]) -> Schedule:
-    """The same faults at the same crossings, each of which waits for it from shortly before.
+    """Return an equivalent schedule in which each fault that waits for a boundary is armed just before it fires.
 
-    Everything happens as it did.  Cost: a run, up to the last such strike.
+    Cost: one run, up to the last such fault.
     """
     struck = {strike.action: strike for strike in strikes if strike.struck}
     moments = sorted(
@@ -44,7 +45,7 @@ def armed_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[S
             left = next((armed.remaining for armed in waiting if armed.number == place), 0)
             action = schedule.actions[place]
             if left and isinstance(action, Inject) and action.boundary is not None:
-                # One that was due before, when another fault struck in its place, strikes at the next crossing.
+                # An overdue fault, displaced by another at the same boundary, fires at the next hit.
                 late[place] = Inject(moment, action.fault, msgspec.structs.replace(action.boundary, ordinal=max(left, 1)))
     finally:
         session.close()

@@ -1,18 +1,16 @@
-"""What noise did, told as a few faults with names: "n1's disk is slow", "the messages of n2 are late".
+"""Shrinking candidates that replace random noise with a few explicit faults, such as "the disk of n1 is slow".
 
-A run with noise is hard to read: everything takes a little longer or shorter, and one cannot see which of a thousand delays mattered.
-Mostly only the order of a few events does, and a quiet run comes to the same order if some part of the system is slow, or if an action
-comes a little earlier or later.  So these are the candidates, all without any noise:
+A noisy run is hard to read, because any of a thousand small delays may matter.  Usually only the order of a few events does.  A run without
+noise can reach the same order if one component is slow or one action moves a little.  The candidates are:
 
-- `slow_parts`: one host (or all of them) whose disk or messages take longer, by about as much as the noise made them, or which is cut off;
-- `slowed`: the same, of a schedule that was drawn anew;
-- `troubled`: around each call some hosts hear nothing, or late, or are down, so that it is another few who carry it out, or somebody
-  crashes meanwhile;
-- `faults_for`: what may stand for a single decision;
-- `other_times`: each action a little later or earlier, in steps that are fine enough to meet a moment between two events;
-- `other_moments`: all actions at slightly other times, and others of the programs' own draws.
+- `slow_parts`: one host, or all of them, is partitioned or has a slow disk or network
+- `slowed`: the same for a resampled schedule
+- `troubled`: around each call, some hosts lose messages, receive them late, or crash
+- `faults_for`: a fault replaces a single noise decision
+- `other_times`: one action moves in small steps
+- `other_moments`: all actions move slightly, and the seed may change
 
-All of it is pure; whether a candidate fails is for a run to say.
+These functions only propose candidates.  The shrinker runs them.
 """
 
 from __future__ import annotations
@@ -40,28 +38,28 @@ from .simplify import moved, time_of
 __all__ = ["faults_for", "other_moments", "other_times", "quiet", "slow_faults", "slow_parts", "slowed", "troubled"]
 
 FACTORS = (3.0, 1.0, 10.0)
-"""How much slower a part is than noise makes it on average, in turns."""
+"""The factors by which a replacement fault is slower than the noise, in the order in which they are tried."""
 
 INSTANT, BRIEF = 0.0005, (0.01, 0.1)
-"""To which part of a second the moment of a decision is rounded, and how many virtual seconds a fault lasts that stands for it."""
+"""The time grid of a fault that replaces a noise decision, and its possible durations, in virtual seconds."""
 
 GAPS = (0.05, 0.1, 0.3, 1.0)
-"""Virtual seconds between two calls, each of which some hosts do not hear."""
+"""The possible gaps between two calls in a `troubled` schedule, in virtual seconds."""
 
 MESSAGES = 6
-"""A host may stop hearing a call after so many messages of it, one after the other."""
+"""A fault may start up to this many message latencies after a call begins."""
 
 TIMES, STEP = 90, 0.002
-"""How many other times are tried, of all actions together, and how many virtual seconds they lie apart."""
+"""The total number of shifts that `other_times` tries, and their spacing in virtual seconds."""
 
 
 def quiet(schedule: Schedule) -> Schedule:
-    """The schedule without any noise."""
+    """Return the schedule without any noise."""
     return schedule.replace(noise=Noise(), overrides=())
 
 
 def slow_parts(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule]:
-    """Quiet schedules with one fault more, which does what noise did: all the time, or from the first action on."""
+    """Yield schedules in which one added fault replaces the noise.  It starts at time 0 or with the first action."""
     calm = quiet(schedule)
     for start in dict.fromkeys([0.0, *(action.at for action in schedule.actions[:1])]):
         for fault in slow_faults(schedule, scenario):
@@ -69,7 +67,7 @@ def slow_parts(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedul
 
 
 def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]:
-    """What may stand for the noise of a schedule: faults of whoever has the first role, of each host, and of all."""
+    """Yield faults that may have the same effect as the schedule's noise, aimed at the first role, at each host, and at all hosts."""
     noise = schedule.noise
     delays = [one.delay for one in schedule.overrides if isinstance(one, MessageNoise) and one.delay]
     latencies = [one.latency for one in schedule.overrides if isinstance(one, DiskNoise)]
@@ -79,7 +77,7 @@ def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]
     slow = max(latencies) if latencies else noise.disk * 0.001
     hosts = [*scenario.roles[:1], *scenario.hosts, "all"]
     if (late or dropped) and "partition" in scenario.faults.names():
-        # What comes too late need not come at all, where the system is meant to bear that.
+        # A message that never arrives may have the same effect as a late one.
         yield from (Partition(target=host) for host in hosts[:-1])
     for factor in FACTORS:
         for host in hosts:
@@ -97,7 +95,7 @@ def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]
 
 
 def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario]) -> Iterator[Inject]:
-    """The faults that may stand for one decision of noise, at its moment; kinds that the scenario is not meant to bear are left out."""
+    """Yield faults that may replace one noise decision.  Pauses and kills are used only if the scenario allows them."""
     if isinstance(decision, DiskNoise):
         for start in dict.fromkeys([0.0, *(action.at for action in reversed(schedule.actions))]):
             yield Inject(start, SlowDisk(target=decision.host, seconds=_rounded(decision.latency)))
@@ -121,44 +119,44 @@ def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario])
 
 
 def _rounded(seconds: float) -> float:
-    """One digit that counts."""
+    """Round to one significant digit, and to at least a millisecond."""
     return max(float(f"{seconds:.0e}"), 0.001)
 
 
 def slowed(drawn: Schedule, noisy: Schedule, scenario: type[Scenario], number: int) -> Schedule:
-    """A schedule that was drawn anew, without noise, and with a slow part that stands for the noise of another."""
+    """Return the resampled schedule `drawn` without noise, plus a fault that imitates the noise of `noisy`."""
     random = Random(keyed_integer(noisy.seed, "slowed", number))
     faults = list(slow_faults(noisy, scenario))
     start = random.choice([0.0, *(action.at for action in drawn.actions[:1])])
-    slow = (Inject(start, random.choice(faults)),) if faults else ()  # nothing has to be slow for tasks to run in another order
+    slow = (Inject(start, random.choice(faults)),) if faults else ()  # noise that only reorders tasks has no fault
     return quiet(drawn).replace(actions=(*slow, *drawn.actions))
 
 
 def troubled(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[Crossing], number: int) -> Schedule:
-    """The `number`-th quiet schedule in which some hosts hear nothing of a call, or late, or are down; perhaps with another fault or two.
+    """Return candidate `number`, a schedule without noise in which faults disturb some hosts around each call.
 
-    Who hears of a call, and who of the next, is much of what noise decides: a majority is another one each time.  Or somebody crashes at
-    one of these crossings while a call is carried out.  Kinds that the scenario is not meant to bear are left out, but for what noise does.
+    Noise often matters because it decides which majority receives each call.  Here some hosts lose or delay their messages instead, or a
+    host crashes at one of `crossings` during the call.  Kills and partitions are used only if the scenario allows them.
     """
     random = Random(keyed_integer(schedule.seed, "troubled", number))
     kinds = set(scenario.faults.names())
     gap, crashes = random.choice(GAPS), random.random() < 0.5 and "kill" in kinds and crossings
-    alike = _trouble(gap, kinds, random) if random.random() < 0.5 else None
+    alike = _draw_disturbance(gap, kinds, random) if random.random() < 0.5 else None
     actions: list[Action] = []
     at = random.choice([0.0, 0.5])
     for action in schedule.actions:
         if isinstance(action, Inject) and random.random() < 0.5:
             continue
-        troubles = isinstance(action, Call) and random.random() < 0.7
-        if troubles and not crashes:
-            actions += _troubles(at, alike, gap, scenario, random)
+        disturbed = isinstance(action, Call) and random.random() < 0.7
+        if disturbed and not crashes:
+            actions += _disturb_hosts(at, alike, gap, scenario, random)
         actions.append(moved(action, round(at, 3)))
-        if troubles and crashes:
+        if disturbed and crashes:
             actions.append(_crash(round(at, 3), random.choice(crossings), random))
         at += gap * random.choice([0.5, 1.0, 1.0])
     if not any(isinstance(action, Call) for action in actions):
         for _ in range(random.choice([1, 2, 3])):
-            actions += _troubles(at, alike, gap, scenario, random)
+            actions += _disturb_hosts(at, alike, gap, scenario, random)
             at += gap * random.choice([0.5, 1.0, 1.0])
     if scenario.faults and random.random() < 0.2:
         fault = drawn(random.choice(list(scenario.faults)), random, scenario.cast())
@@ -166,8 +164,8 @@ def troubled(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[C
     return quiet(schedule).replace(seed=number, actions=tuple(sorted(actions, key=time_of)))
 
 
-def _trouble(gap: float, kinds: Container[str], random: Random) -> Fault:
-    """What keeps a host from hearing a call in time; its target is still to be named."""
+def _draw_disturbance(gap: float, kinds: Container[str], random: Random) -> Fault:
+    """Draw a fault that keeps a host from receiving a call in time.  The caller fills in the target."""
     seconds = random.choice([*BRIEF, gap])
     faults: list[Fault] = [Loss(target="", rate=1.0, duration=seconds)] * 2 + [Delay(target="", seconds=gap, duration=seconds)]
     faults += [Partition(target="", duration=gap)] if "partition" in kinds else []
@@ -175,23 +173,23 @@ def _trouble(gap: float, kinds: Container[str], random: Random) -> Fault:
     return random.choice(faults)
 
 
-def _troubles(at: float, alike: Fault | None, gap: float, scenario: type[Scenario], random: Random) -> Iterator[Inject]:
-    """Trouble for some hosts, the same for all if it is to be `alike`; perhaps only when a call is half carried out."""
+def _disturb_hosts(at: float, alike: Fault | None, gap: float, scenario: type[Scenario], random: Random) -> Iterator[Inject]:
+    """Yield faults for one or two hosts, starting with the call or in the middle of it.  If `alike` is given, all use that fault."""
     hosts, kinds = list(scenario.hosts), set(scenario.faults.names())
     begins = round(at + random.choice([0.0, random.randint(1, MESSAGES) - 0.5]) * LATENCY, 5)
     for host in random.sample(hosts, min(random.choice([1, 2]), len(hosts))):
-        yield Inject(begins, msgspec.structs.replace(alike or _trouble(gap, kinds, random), target=host))
+        yield Inject(begins, msgspec.structs.replace(alike or _draw_disturbance(gap, kinds, random), target=host))
 
 
 def _crash(at: float, crossing: Crossing, random: Random) -> Inject:
-    """A crash of whoever comes to this boundary next, or soon after that."""
+    """Return a kill of the host that makes one of the next three hits on this injection point."""
     actor = crossing.role or ANY
     boundary = Boundary(actor, crossing.event, random.choice([1, 1, 1, 2, 3]), crossing.phase)
     return Inject(at, Kill(target=actor, duration=random.choice([AT_ONCE, 0.1, 1.0])), boundary)
 
 
 def other_times(schedule: Schedule) -> Iterator[Schedule]:
-    """The quiet schedule with one action at another time; the last action first."""
+    """Yield schedules without noise in which one action is shifted in time, starting with the last action."""
     calm = quiet(schedule)
     later = TIMES * 2 // 3 // max(len(schedule.actions), 1)
     for place in reversed(range(len(schedule.actions))):
@@ -204,7 +202,7 @@ def other_times(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def other_moments(schedule: Schedule, number: int, *, without: int | None = None) -> Schedule:
-    """The `number`-th quiet schedule whose actions are all a little later or earlier; one of them may be left out."""
+    """Return candidate `number`, a schedule without noise in which all actions are shifted randomly.  `without` is an index to omit."""
     random = Random(keyed_integer(schedule.seed, "moments", number))
     wide = random.choice([0.005, 0.05, 0.3])
 

@@ -34,13 +34,13 @@ from .restarts import contenders, generated, leader_crashes, one_round, quick_fa
 __all__ = ["Population"]
 
 CAPACITY = 30
-"""How many failing runs are kept."""
+"""The maximum number of failing runs in the population."""
 
 AGEING = 0.05
 """A member's cost is multiplied by its number of children to this power: after 100 children it counts as a quarter larger."""
 
 SECOND = 0.5
-"""How many actions a virtual second costs.  Shorter runs are preferred because their children take less time to try."""
+"""The cost of one virtual second, in actions.  Shorter runs are preferred because their children take less time to try."""
 
 _Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[Crossing], Random], Schedule]
 
@@ -52,15 +52,15 @@ class _Member:
     children: int = 0
 
     def rank(self) -> float:
-        """The member with the lowest rank is the next parent."""
+        """Return the cost with ageing applied.  The member with the lowest rank is the next parent."""
         return float(self.cost * (1 + self.children) ** AGEING)
 
 
 class Population:
-    """Runs that fail in the same way, at first only `record`.
+    """A set of runs that fail in the same way, initially only `record`.
 
-    `crossings` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on what was added;
-    another `number` gives an independent search.
+    `crossings` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on the added runs.  A
+    different `number` gives an independent search.
     """
 
     def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], number: int) -> None:
@@ -78,7 +78,7 @@ class Population:
             self._members = sorted([*self._members, _Member(record, _cost(record))], key=_Member.rank)[:CAPACITY]
 
     def propose(self) -> tuple[Record, Schedule]:
-        """A member, and the next candidate, which is derived from it."""
+        """Choose a parent, and return its record and the next candidate derived from it."""
         parent = min(self._members, key=_Member.rank)
         record = parent.record
         source = min(self._sources(record), key=lambda source: self._work.get(source, 0.0))
@@ -90,7 +90,7 @@ class Population:
         return record, candidate
 
     def _sources(self, record: Record) -> list[_Source]:
-        """The ways to get a candidate that suit this parent."""
+        """Return the candidate generators that apply to this parent."""
         parent = record.schedule
         sources: list[_Source] = [mutated, tail, generated]
         if noisy(parent) and len(parent.actions) <= READABLE:
@@ -114,12 +114,11 @@ def _troubled(record: Record, scenario: type[Scenario], crossings: Sequence[Cros
 
 
 def _effort(candidate: Schedule) -> float:
-    """An estimate of the work of running a candidate, in virtual seconds of an idle system; five actions count as one."""
+    """Estimate the work of running a candidate, in virtual seconds of an idle system.  Five actions count as one second."""
     return LINGER + max((action.at for action in candidate.actions), default=0.0) + len(candidate.actions) / 5
 
 
 def _cost(record: Record) -> float:
-    """The size of a run, in actions.  Noise counts less than in `ordering.py`: a short noisy run is a better parent than a long quiet
-    one."""
+    """Return the size of a run in actions.  Noise costs less than in `ordering.py`, because a short noisy run is a good parent."""
     schedule = record.schedule.replace(actions=without_idle(record))
     return 1 + load(schedule) - (DRAWN - 1) * bool(schedule.noise) + SECOND * record.ended

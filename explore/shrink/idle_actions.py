@@ -1,7 +1,7 @@
-"""Actions that did nothing in a run: they can go without another look.
+"""Find the actions that had no effect in a run.
 
-A fault that did not apply, was over budget or never reached its boundary did nothing, and so did one that came after the end.  A call
-did nothing if its client was busy or dead, so that no operation began.
+A fault has no effect if it did not apply, exceeded the fault budget, never reached its boundary, or came after the end of the run.  A call
+has no effect if its client was busy or dead, so that no operation began.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ __all__ = ["without_idle"]
 
 
 def without_idle(record: Record) -> tuple[Action, ...]:
-    """The actions of a run that did something."""
+    """Return the actions of a run that had an effect."""
     struck = {strike.action for strike in record.strikes if strike.struck}
-    # A client that does not know how its operation ended goes on as "c1.2".
+    # After an operation with an unknown outcome, client "c1" continues as process "c1.2".
     begun = {(operation.process.partition(".")[0], operation.function, operation.invoked_at) for operation in record.history.operations}
     return tuple(
         action

@@ -2,9 +2,9 @@
 
 A mutation is a few edits in a row.  *Reductions* remove actions, time or noise.  *Variations* remove nothing: they aim a fault differently,
 add a call, or change a duration, an argument or the seed.  A reduction often keeps the failure only together with a variation, because the
-removed action decided who leads, or when a host comes back.
+removed action decided which host leads or when a host restarts.
 
-All of it is pure; only a run can tell whether a mutated schedule fails.
+These functions only propose candidates.  The shrinker runs them.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ from .swap import redrawn
 __all__ = ["denoised", "mutated", "other_calls", "tail"]
 
 TAIL = 8
-"""How many actions are left at most when only the last ones are kept."""
+"""The maximum number of actions that `tail` keeps."""
 
 REPEATS = 6
-"""How many copies of a call are added when it is repeated."""
+"""The number of copies that `repeat_call` adds."""
 
 LONGEST = 2.0
-"""Virtual seconds that a changed fault lasts at most, as in the bundled fault mixes."""
+"""The maximum duration of a changed fault in virtual seconds, as in the bundled fault mixes."""
 
 
 def mutated(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """The schedule of a failing run after a few random edits.  `crossings` are the boundaries to which faults may be moved."""
+    """Return the schedule of a failing run after a few random edits.  `crossings` are the boundaries to which faults may be moved."""
     editor = _Editor(record, scenario, crossings, random)
     reductions = [editor.delete, editor.delete, editor.cut, editor.close_gap, *[editor.lower_noise] * noisy(record.schedule)]
     chosen = random.choices(reductions, k=random.choice([0, 1, 1, 1, 1, 2]))
@@ -51,7 +51,7 @@ def mutated(record: Record, scenario: type[Scenario], crossings: Sequence[Crossi
 
 
 def tail(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """Like `mutated`, but only the last few actions are kept, and moved to the start of the run."""
+    """Return a mutation that keeps only the last few actions and moves them to the start of the run."""
     editor = _Editor(record, scenario, crossings, random)
     editor.keep_tail()
     if random.random() < 0.5:
@@ -60,7 +60,7 @@ def tail(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing]
 
 
 def denoised(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """Like `mutated`, but all noise is replaced by named faults."""
+    """Return a mutation in which explicit faults replace all noise."""
     editor = _Editor(record, scenario, crossings, random)
     if random.random() < 0.5:
         editor.close_gap()
@@ -71,7 +71,7 @@ def denoised(record: Record, scenario: type[Scenario], crossings: Sequence[Cross
 
 
 def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """Like `mutated`, but some calls give way to new ones: one flush may do what took many writes."""
+    """Return a mutation in which new calls replace some old ones.  For example, one flush may replace many writes."""
     editor = _Editor(record, scenario, crossings, random)
     editor.thin_calls()
     for _ in range(random.choice([1, 1, 2, 3])):
@@ -80,7 +80,7 @@ def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[Cr
 
 
 class _Editor:
-    """One schedule that is being edited.  An edit that finds nothing to apply to does nothing."""
+    """A schedule that is being mutated.  An edit that does not apply does nothing."""
 
     def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> None:
         self._scenario = scenario
@@ -89,7 +89,7 @@ class _Editor:
         self._header = record.schedule
         self._actions = list(without_idle(record))
         if random.random() < 0.5:
-            # Armed when it struck, a fault stands where it took effect, and does not move when an earlier one is deleted.
+            # Arm each fault at the time when it fired, so that deleting an earlier fault does not move it.
             late = [pinned(record.schedule.actions[strike.action], strike) for strike in record.strikes if strike.struck]
             self._actions = sorted([*(action for action in self._actions if isinstance(action, Call)), *late], key=time_of)
 
@@ -177,7 +177,7 @@ class _Editor:
             self._move_from(place, at, random.choice([place + 1, None]))
 
     def insert_call(self) -> None:
-        """Add a call of any operation after some action.  Its arguments are mostly values that earlier calls used, where it allows them."""
+        """Insert a call of a random operation.  Its arguments usually repeat values from earlier calls."""
         random = self._random
         specs = [spec for spec in self._scenario.operations().values() if spec.weight > 0]
         if not specs or not self._actions:
@@ -198,7 +198,7 @@ class _Editor:
         self._actions.sort(key=time_of)
 
     def repeat_call(self) -> None:
-        """Repeat the last call around its time, by all clients in turn: an answer may be wrong only for a moment."""
+        """Repeat the last call around its time, from each client in turn, because a wrong response may be visible only briefly."""
         last = next((action for action in reversed(self._actions) if isinstance(action, Call)), None)
         if last is not None:
             gap, clients = log_uniform(self._random, 0.01, 0.2), self._scenario.client_names()
@@ -216,7 +216,7 @@ class _Editor:
         self._change_fault(change)
 
     def change_boundary(self) -> None:
-        """Let a fault strike whoever crosses another boundary."""
+        """Move one fault to another injection point, and aim it at the host that reaches that point."""
 
         def change(action: Inject) -> Inject:
             target = getattr(action.fault, "target", None)
@@ -230,7 +230,7 @@ class _Editor:
 
     def change_target(self) -> None:
         target = self._random.choice([*self._scenario.roles[:1], *self._scenario.hosts])
-        self._change_fault(lambda action: self._aimed(action, target))
+        self._change_fault(lambda action: self._retarget(action, target))
 
     def change_host(self) -> None:
         """Aim all faults of one host at another host or at a role."""
@@ -238,7 +238,7 @@ class _Editor:
         new = self._random.choice([*self._scenario.roles[:1], *self._scenario.hosts])
         for place, action in enumerate(self._actions):
             if isinstance(action, Inject) and getattr(action.fault, "target", None) == old:
-                self._actions[place] = self._aimed(action, new)
+                self._actions[place] = self._retarget(action, new)
 
     def change_details(self) -> None:
         """Draw the arguments of some calls and the parameters of some faults again."""
@@ -265,10 +265,10 @@ class _Editor:
             if isinstance(action, Inject) and action.boundary is not None:
                 self._actions[place] = moved(action, self._actions[place - 1].at if place else 0.0)
 
-    # -- parts ------------------------------------------------------------------------------------
+    # -- helpers ----------------------------------------------------------------------------------
 
     def _span(self) -> slice:
-        """Adjacent actions: mostly one, half of them at most."""
+        """Draw a slice of adjacent actions.  Short slices are likelier, and the longest covers about half of the actions."""
         count = len(self._actions)
         length = int(log_uniform(self._random, 1, count / 2 + 1))
         start = self._random.randint(0, max(count - length, 0))
@@ -286,10 +286,10 @@ class _Editor:
             self._actions[place] = change(action)
 
     def _movable(self, action: Inject) -> bool:
-        """Whether the fault strikes one host of the system, so that it may strike another."""
+        """Return True if the fault targets a single host of the system, so that its target can be changed."""
         return getattr(action.fault, "target", None) in (ANY, *self._scenario.hosts, *self._scenario.roles)
 
-    def _aimed(self, action: Inject, target: str) -> Inject:
+    def _retarget(self, action: Inject, target: str) -> Inject:
         if not self._movable(action):
             return action
         boundary = None if action.boundary is None else replace(action.boundary, host=target)

@@ -1,11 +1,10 @@
-"""How much a reader of a schedule has to take in: the order in which the shrinker prefers one schedule to another.
+"""The size of a schedule: the order in which the shrinker prefers one schedule to another.
 
-Every step of shrinking must lead to a smaller size.  So it comes to an end, never goes back and forth between two forms that say the
-same, and has nothing left to do when it is given its own result.
+Every accepted step must reduce the size.  So shrinking terminates and never alternates between two equivalent forms.
 
-What counts first is the number of things to understand: each action is one.  A decision of noise counts more, since a person cannot see
-what it stands for ("the 5th disk operation of n1"), and noise that is drawn counts as much as several actions, since nobody can say what
-it does.  Details only count between schedules with as many things to understand.
+The main measure is the number of things that a reader must understand.  An action counts as one.  A single noise decision, such as "the 5th
+disk operation of n1", counts more because its meaning is not obvious.  Random noise counts as several actions.  Other details only break
+ties.
 """
 
 from __future__ import annotations
@@ -24,31 +23,31 @@ __all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "load", "noisy", "size"]
 Size: TypeAlias = tuple[float, ...]
 
 READABLE = 6
-"""Actions that a counterexample should have at most; the shrinker tries harder above this."""
+"""The number of actions up to which a counterexample counts as readable.  The shrinker tries harder above it."""
 
 DRAWN = 8
-"""Actions that noise is worth whose decisions are drawn; each sort of it counts one more."""
+"""The cost of random noise, in actions.  Each enabled kind of noise adds one."""
 
 MESSAGE, OTHER = 2, 4
-"""Actions that one decision of noise is worth: of a message, and of a disk or of the order of tasks."""
+"""The cost in actions of one noise decision about a message, and of one about a disk or task order."""
 
 DIGITS = 6
-"""After so many decimals times are alike."""
+"""The number of decimal places to which times are compared."""
 
 
 def noisy(schedule: Schedule) -> bool:
-    """Whether the schedule has any noise, drawn or as single decisions."""
+    """Return True if the schedule has random noise or individual noise decisions."""
     return bool(schedule.noise or schedule.overrides)
 
 
 def load(schedule: Schedule) -> int:
-    """How many things there are to understand, in actions."""
+    """Return the main measure of size: the number of actions plus the cost of the noise."""
     sorts = sum(bool(getattr(schedule.noise, sort)) for sort in schedule.noise.__struct_fields__)
-    return len(schedule.actions) + sum(map(_worth, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
+    return len(schedule.actions) + sum(map(_override_cost, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
 
 
 def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
-    """The size of a schedule; tuples compare in the order of their parts."""
+    """Return the sort key of a schedule.  A smaller tuple means a simpler schedule."""
     calls = [action for action in schedule.actions if isinstance(action, Call)]
     faults = [action for action in schedule.actions if isinstance(action, Inject)]
     clients = list(scenario.client_names())
@@ -65,12 +64,12 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     )
 
 
-def _worth(override: Override) -> int:
+def _override_cost(override: Override) -> int:
     return MESSAGE if isinstance(override, MessageNoise) else OTHER
 
 
 def _details(action: Inject) -> int:
-    """What there is to know of a fault besides its kind, whom it strikes and when."""
+    """Return the complexity of a fault's injection point and parameters."""
     boundary = action.boundary
     waits = 0 if boundary is None else 2 + bool(boundary.phase) + min(boundary.ordinal - 1, 10)
     return waits + _parameters(action.fault)
@@ -86,12 +85,12 @@ def _parameters(fault: Fault) -> int:
 
 
 def _fault_digits(action: Inject) -> int:
-    """Digits after the point in all that a fault is given."""
+    """Count the decimal places of all the fault's float parameters."""
     values = (getattr(action.fault, name) for name in action.fault.__struct_fields__)
     return sum(_digits(value) for value in values if isinstance(value, float))
 
 
 def _digits(number: float) -> int:
-    """How many digits it takes after the point."""
+    """Count the decimal places of a number, up to `DIGITS`."""
     text = f"{number:.{DIGITS}f}".rstrip("0")
     return len(text) - text.index(".") - 1

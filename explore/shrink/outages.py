@@ -31,7 +31,7 @@ from .swap import redrawn
 __all__ = ["one_call_each", "outage"]
 
 SHORTEST, LONGEST = 0.3, 2.0
-"""Virtual seconds that an outage lasts.  The bundled fault mixes have the same upper limit."""
+"""The range of an outage's duration, in virtual seconds.  The bundled fault mixes have the same upper limit."""
 
 CALLS_AFTER, GAP = 5, 0.2
 """How often the decisive call is repeated after the last outage, and the virtual seconds between the repetitions."""

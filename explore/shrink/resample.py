@@ -1,22 +1,20 @@
-"""Sketches: small schedules drawn anew from what a failing run tells of itself.
+"""Resampling: draw new, small schedules from the clues in a failing run.
 
-Most bugs need no more than a handful of actions (the small-scope hypothesis), but in a long run these stand among a hundred others that
-hold each other's times in place: a deletion that is right moves everything after it, and the failure is gone.  So the shrinker also goes
-the other way and draws small schedules out of what it knows: which calls the evidence names, which faults struck whom in what
-situation, which kinds of fault there are.  The templates:
+Most bugs need only a few actions (the small-scope hypothesis).  But in a long run, deleting an irrelevant action shifts the timing of
+everything after it, and the failure disappears.  So the shrinker also builds small schedules from the calls that the evidence names, the
+situations in which faults fired, and the scenario's fault kinds.  The templates are:
 
-- `train`: a fault or two, some of the calls that the evidence names, then the decisive one **sixty times by all clients**.  The moment in
-  which an answer is wrong may be short, and it matters which client knows which host.  Or a volley: that call and a fault in turns.
-- `one`: a fault alone in a situation in which one of its kind struck, `again`: that several times, the last one perhaps another.
-- `burst`: up to ten calls, with a fault or two among them.
-- `apart`: half a dozen faults, far enough apart for the system to recover in between, while the calls that the evidence names go on.
-- `some`: most of the actions, or a handful of the last, at other times.
-- `less`: all but one or two, and perhaps a fault that strikes elsewhere or lasts longer.
+- `train`: one or two faults, some of the named calls, and then the decisive call repeated `TRAIN` times by all clients.  A wrong response
+  may be visible only briefly, or only to one client.  A variant alternates the decisive call with a fault.
+- `one`: a single fault, in a situation in which a fault of its kind fired
+- `again`: such a fault several times, and possibly a different one last
+- `burst`: up to ten calls, with one or two faults among them
+- `apart`: several faults with time to recover between them, while the named calls continue
+- `some`: most of the actions, or a few of the last, at other times
+- `less`: all actions but one or two, possibly with one fault changed
 
-A sketch may be larger than what it is to replace.  Calls seldom hold each other in place, so those that do not matter are quickly gone.
-And it is short in time: hundreds of sketches take no longer than a few of the whole run.
-
-All of it is pure; whether a sketch fails is for a run to say.
+A resampled schedule may have more actions than the current one, because irrelevant calls are easy to delete afterwards.  It is short in
+virtual time, so hundreds of them cost as much as a few runs of the original.
 """
 
 from __future__ import annotations
@@ -41,34 +39,35 @@ from .simplify import moved, time_of, without_repeats
 __all__ = ["CROSSED", "FEW", "TRAIN", "Blow", "Clues", "far_apart", "in_situation", "losses", "named_calls", "probe", "sketch"]
 
 TRAIN, VOLLEY, BURST = 60, 20, 10
-"""How many calls are in a train and in a volley, and at most in a burst."""
+"""The number of repeated calls in the `train` template and in its alternating variant, and the maximum number of calls in a `burst`."""
 
 CROSSED = 4
-"""Boundaries that a host crosses while it carries out one call, with something that is not synced yet."""
+"""The number of boundaries with unsynced data that are tried as injection points within one call."""
 
 FAULTS_APART = 3, 7
-"""The least and the greatest number of faults that strike far apart."""
+"""The minimum and maximum number of faults in the `apart` template."""
 
 FARTHEST, EVERY = 2.0, 0.3
-"""Virtual seconds: the longest gap between two such faults, and the gap between two calls meanwhile."""
+"""In the `apart` template: the longest gap between two faults, and the gap between two calls, in virtual seconds."""
 
 LASTING = (AT_ONCE, 0.3, 1.0, 2.0)
-"""Virtual seconds that such a fault may last."""
+"""The possible fault durations in the `apart` template, in virtual seconds."""
 
 CALLS_BEFORE, CALLS_AFTER, GAP = 4, 2, 0.1
-"""How many calls around a power loss are taken, and how many virtual seconds lie between them."""
+"""The numbers of calls that `losses` keeps before and after the power loss, and their spacing in virtual seconds."""
 
 FEW, SEVERAL = 2, 6
-"""With few actions nothing is smaller than one alone; with several, leaving out one or two is the likeliest to get on."""
+"""Action counts that select the templates.  Up to `FEW`, only the smallest templates are used.  Up to `SEVERAL`, deletions are preferred.
+"""
 
-LIVELY = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
-"""A network in which messages overtake each other."""
+REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
+"""Noise that delays, duplicates and reorders messages."""
 
 
 class Blow(msgspec.Struct, frozen=True):
-    """A fault that struck: whom, and which boundaries that host had crossed last, latest first.
+    """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first.
 
-    It is `idle` unless it was a power loss that lost something.
+    `idle` is False only for a power loss that found unsynced data.
     """
 
     action: Inject
@@ -78,10 +77,14 @@ class Blow(msgspec.Struct, frozen=True):
 
 
 class Clues(msgspec.Struct, frozen=True):
-    """What a failing run tells.
+    """The facts about a failing run that guide resampling.
 
-    `named` are the calls that the evidence names, the decisive one last; `blows` the faults that struck, in order; `calls` all
-    that the failing run began with.  `seed` tells the sketches of one failure from those of another.
+    Attributes:
+        schedule: The failing schedule.
+        named: The calls that the evidence names, with the decisive call last.
+        blows: The faults that were injected, in order.
+        calls: All calls of the schedule.
+        seed: The seed for drawing candidates.
     """
 
     schedule: Schedule
@@ -91,7 +94,7 @@ class Clues(msgspec.Struct, frozen=True):
     seed: int
 
     def situations(self) -> tuple[Inject, ...]:
-        """The faults, each to strike in a situation in which one of its kind did; the latest first, no two alike."""
+        """Return each injected fault aimed at each injection point that preceded it, latest first and without duplicates."""
         found: dict[tuple[object, ...], Inject] = {}
         for blow in reversed(self.blows):
             for crossing in blow.crossings:
@@ -101,22 +104,22 @@ class Clues(msgspec.Struct, frozen=True):
 
 
 def in_situation(blow: Blow, crossing: Crossing) -> Inject:
-    """The fault at the next such crossing, by whoever holds the role, or by the host if it held none."""
+    """Return the fault aimed at the next hit of `crossing`.  The target is the point's role, or the original host if it had no role."""
     actor = crossing.role or blow.host
-    return Inject(blow.action.at, _aimed(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
+    return Inject(blow.action.at, _retarget(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
 
 
-def _aimed(fault: Fault, target: str) -> Fault:
+def _retarget(fault: Fault, target: str) -> Fault:
     return msgspec.structs.replace(fault, target=target) if hasattr(fault, "target") else fault
 
 
 def named_calls(record: Record) -> tuple[Call, ...]:
-    """The calls of the operations that the evidence of a failure names, the decisive one last."""
+    """Return the calls that the failure's evidence names, with the decisive call last."""
     evidence = record.failure.evidence if record.failure is not None else None
     found: list[Call] = []
     for number in evidence.operations if evidence is not None else ():
         operation = record.history.operation(number)
-        # A client that does not know how its operation ended goes on as "c1.2".
+        # After an operation with an unknown outcome, client "c1" continues as process "c1.2".
         wanted = operation.process.partition(".")[0], operation.function
         calls = [action for action in record.schedule.actions if isinstance(action, Call) and action.at <= operation.invoked_at]
         call = next((call for call in reversed(calls) if (call.client, call.operation) == wanted), None)
@@ -126,20 +129,20 @@ def named_calls(record: Record) -> tuple[Call, ...]:
 
 
 def probe(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """The `number`-th train; the evidence must name calls."""
-    return _drawn(clues, scenario, number, "train")
+    """Return candidate `number` of the `train` template.  The evidence must name at least one call."""
+    return _draw_from_template(clues, scenario, number, "train")
 
 
 def far_apart(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """The `number`-th schedule of faults that are far apart; some must have struck."""
-    return _drawn(clues, scenario, number, "apart")
+    """Return candidate `number` of the `apart` template.  The failing run must have an injected fault."""
+    return _draw_from_template(clues, scenario, number, "apart")
 
 
 def losses(clues: Clues) -> Iterator[Schedule]:
-    """Quiet schedules of a few calls, the latest power loss that lost something while one of them is carried out, and a kill after it.
+    """Yield short schedules without noise around the last power loss that found unsynced data.
 
-    Writes take time in a run with noise, and each life of a host has noise of its own: there many useless stops hold in place what is
-    this simple.
+    Each has a few calls, the power loss during one of them, and possibly a later kill.  In a noisy run every incarnation of a host has its
+    own noise, so such a simple failure can seem to need many irrelevant restarts.
     """
     blow = next((blow for blow in reversed(clues.blows) if not blow.idle), None)
     if blow is None or not isinstance(blow.action.fault, PowerLoss):
@@ -159,7 +162,7 @@ def losses(clues: Clues) -> Iterator[Schedule]:
 
 
 def sketch(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """The `number`-th sketch: of which template depends on what is known, and on how much is left to shrink."""
+    """Return resampled schedule `number`.  The choice of template depends on the available clues and on the number of actions left."""
     count = len(clues.schedule.actions)
     if count <= FEW:
         templates = ["one", "some"]
@@ -171,12 +174,12 @@ def sketch(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
         templates += ["less", "less"] if count <= SEVERAL else ["one", "one", "some", "again"]
     if not clues.blows:
         templates = [template for template in templates if template not in ("one", "again")]
-    return _drawn(clues, scenario, number, templates[number % len(templates)])
+    return _draw_from_template(clues, scenario, number, templates[number % len(templates)])
 
 
-def _drawn(clues: Clues, scenario: type[Scenario], number: int, template: str) -> Schedule:
+def _draw_from_template(clues: Clues, scenario: type[Scenario], number: int, template: str) -> Schedule:
     random = Random(keyed_integer(clues.seed, template, number))
-    draw = _Draw(clues, scenario, random)
+    draw = _Resampler(clues, scenario, random)
     templates = {
         "less": draw.less,
         "train": draw.train,
@@ -192,12 +195,12 @@ def _drawn(clues: Clues, scenario: type[Scenario], number: int, template: str) -
         settings = {name: random.choice(list(values)) for name, values in scenario.settings.items()}
     noise = clues.schedule.noise
     if noise:
-        noise = random.choice([noise, noise, LIVELY, Noise(), Noise(), Noise()])
+        noise = random.choice([noise, noise, REORDERING_NOISE, Noise(), Noise(), Noise()])
     return clues.schedule.replace(seed=number, settings=settings, noise=noise, overrides=(), actions=without_repeats(actions, scenario))
 
 
-class _Draw:
-    """One sketch that is being drawn."""
+class _Resampler:
+    """The random state and the templates for drawing one resampled schedule."""
 
     def __init__(self, clues: Clues, scenario: type[Scenario], random: Random) -> None:
         self._clues = clues
@@ -214,21 +217,21 @@ class _Draw:
         random = self._random
         *others, decisive = self._clues.named
         size = random.choice([1, 2, len(others), len(others)])
-        body: list[Action] = [self._by_anybody(call) for call in random.sample(others, min(size, len(others)))]
+        body: list[Action] = [self._with_random_client(call) for call in random.sample(others, min(size, len(others)))]
         for fault in self._faults(random.choice([1, 1, 1, 2]), 0.8):
             body.insert(0 if random.random() < 0.6 else random.randrange(len(body) + 1), fault)
         if random.random() < 0.3:
-            return self._volley(decisive)
-        # A system that has just started has no leader to strike.
-        timed = self._timed(body, random.choice([0.0, 0.4, 0.4, 0.4, 1.0]))
+            return self._alternate_with_fault(decisive)
+        # Usually wait a little, because a system that has just started has no leader to target.
+        timed = self._assign_times(body, random.choice([0.0, 0.4, 0.4, 0.4, 1.0]))
         first, step = random.choice([0.0, 0.0, -0.3]) + (timed[-1].at if timed else 0.0), random.choice([0.01, 0.02, 0.03])
         for place in range(TRAIN):
             at = round(max(first, 0.0) + place * step, 3)
             timed.append(msgspec.structs.replace(decisive, at=at, client=self._clients[place % len(self._clients)]))
         return sorted(timed, key=time_of)
 
-    def _volley(self, decisive: Call) -> list[Action]:
-        """The decisive call again and again, and a fault as well: each meeting of the two is another chance."""
+    def _alternate_with_fault(self, decisive: Call) -> list[Action]:
+        """Alternate the decisive call with a fault, so that each repetition has a chance to hit the race."""
         random = self._random
         (fault,) = self._faults(1, 0.3) or (None,)
         gap = random.choice([0.05, 0.2])
@@ -240,26 +243,26 @@ class _Draw:
         return timed
 
     def one(self) -> list[Action]:
-        return self._timed([self._situated()], self._early())
+        return self._assign_times([self._draw_aimed_fault()], self._draw_start())
 
     def again(self) -> list[Action]:
         times = self._random.choice([2, 3, 3, 4])
-        last = [self._situated()] if self._random.random() < 0.7 else []
-        return self._timed([self._situated()] * (times - len(last)) + last, self._early())
+        last = [self._draw_aimed_fault()] if self._random.random() < 0.7 else []
+        return self._assign_times([self._draw_aimed_fault()] * (times - len(last)) + last, self._draw_start())
 
     def burst(self) -> list[Action]:
         random = self._random
         calls = self._clues.named or self._clues.calls
         size = min(random.choice([1, BURST // 2, BURST]), len(calls))
-        body: list[Action] = [self._by_anybody(call) for call in random.sample(calls, size)]
+        body: list[Action] = [self._with_random_client(call) for call in random.sample(calls, size)]
         for fault in self._faults(random.choice([1, 1, 2]), 0.5):
             body.insert(random.randrange(len(body) + 1), fault)
-        return self._timed(body, random.choice([0.0, 0.4]))
+        return self._assign_times(body, random.choice([0.0, 0.4]))
 
     def apart(self) -> list[Action]:
-        """Each pair of a fault's kind and the program that it struck is as likely as any other, however often it struck.
+        """Draw widely spaced faults.  Each pair of fault kind and target program is equally likely, however often it occurred.
 
-        Among seventy kills, the two of a lock service may be what matters.
+        Among seventy kills, the two that hit a lock service may be the ones that matter.
         """
         random = self._random
         kinds: dict[tuple[type[Fault], int], list[Blow]] = {}
@@ -279,16 +282,16 @@ class _Draw:
                 fault = drawn(random.choice(self._kinds), random, self._cast)
                 target = getattr(fault, "target", target)
             duration = random.choice(LASTING) if fault.duration else 0.0
-            timed.append(Inject(round(at, 3), msgspec.structs.replace(_aimed(fault, target), duration=duration)))
+            timed.append(Inject(round(at, 3), msgspec.structs.replace(_retarget(fault, target), duration=duration)))
             at += random.uniform(0.1, FARTHEST)
-        calls = self._alike()
+        calls = self._related_calls()
         for place in range(int(at / EVERY) * bool(calls)):
-            client = self._clients[place % len(self._clients)]  # who waits for an answer calls nobody
+            client = self._clients[place % len(self._clients)]  # rotate, because a blocked client skips its calls
             timed.append(msgspec.structs.replace(random.choice(calls), at=round(EVERY * (place + 1), 3), client=client))
         return sorted(timed, key=time_of)
 
-    def _alike(self) -> list[Call]:
-        """A call of each operation that the evidence names, or that was called, all about the same thing as the last."""
+    def _related_calls(self) -> list[Call]:
+        """Return one call of each relevant operation, with the arguments of the last call wherever the names match."""
         calls = self._clues.named or self._clues.calls
         alike: dict[str, Call] = {}
         for call in calls:
@@ -302,18 +305,18 @@ class _Draw:
         blows = {repr(blow.action): blow for blow in self._clues.blows if blow.crossings and blow.action.boundary is None}
         situated, lasting = random.choice([0.0, 0.5, 1.0]), random.random() < 0.1
         chosen: list[Action] = []
-        for place in self._places(len(actions)):
+        for place in self._draw_indexes(len(actions)):
             blow = blows.get(repr(actions[place]))
             there = blow is not None and random.random() < situated
             action = in_situation(blow, random.choice(blow.crossings)) if blow is not None and there else actions[place]
-            chosen.append(self._lasting(action) if isinstance(action, Inject) and lasting else action)
+            chosen.append(self._redraw_duration(action) if isinstance(action, Inject) and lasting else action)
         first = random.choice([0.0, 0.0, 0.0, 0.0, 0.4])
         if chosen and random.random() < 0.3:
             return [moved(action, round(first + action.at - chosen[0].at, 4)) for action in chosen]
-        return self._timed(chosen, first)
+        return self._assign_times(chosen, first)
 
     def less(self) -> list[Action]:
-        """All but one or two, and perhaps one of them another: it strikes elsewhere, or lasts longer or shorter."""
+        """Delete one or two actions, and possibly change the injection point or duration of one fault."""
         random = self._random
         chosen = list(self._clues.schedule.actions)
         for _ in range(random.choice([1, 1, 1, 2])):
@@ -324,11 +327,11 @@ class _Draw:
             place = random.choice(faults)
             action = chosen[place]
             assert isinstance(action, Inject)
-            chosen[place] = self._lasting(action, 1.0) if random.random() < 0.5 else moved(self._situated(), action.at)
-        return chosen if random.random() < 0.3 else self._timed(chosen, self._early())
+            chosen[place] = self._redraw_duration(action, 1.0) if random.random() < 0.5 else moved(self._draw_aimed_fault(), action.at)
+        return chosen if random.random() < 0.3 else self._assign_times(chosen, self._draw_start())
 
-    def _places(self, count: int) -> list[int]:
-        """All but a few, or a few of the last."""
+    def _draw_indexes(self, count: int) -> list[int]:
+        """Draw the indexes of the actions to keep: all but a few, or a few of the last."""
         random = self._random
         if random.random() < (0.8 if count <= SEVERAL else 0.6):
             less = random.choice([1, 1, 1, 1, 2, 3, count // 4, count // 2])
@@ -336,55 +339,56 @@ class _Draw:
         recent, size = random.choice([0.05, 0.5]), random.choice([1, 2, 2, 3, 3, 4, 5, 6])
         return sorted({max(0, count - 1 - int(random.expovariate(recent))) for _ in range(size)})
 
-    # -- parts ------------------------------------------------------------------------------------
+    # -- helpers ----------------------------------------------------------------------------------
 
-    def _early(self) -> float:
-        """Mostly before anything happened: what a fault waits for may be rare later on."""
+    def _draw_start(self) -> float:
+        """Draw a start time.  It is usually 0, because some injection points are reached only during startup."""
         return 0.0 if self._random.random() < 0.9 else 0.4
 
-    def _by_anybody(self, call: Call) -> Call:
+    def _with_random_client(self, call: Call) -> Call:
         return msgspec.structs.replace(call, client=self._random.choice(self._clients))
 
-    def _blow(self) -> Blow:
-        """The latest ones more often."""
+    def _draw_injected_fault(self) -> Blow:
+        """Draw one of the injected faults, preferring recent ones."""
         blows = self._clues.blows
         return blows[-1 - min(int(self._random.expovariate(0.3)), len(blows) - 1)]
 
-    def _situated(self) -> Inject:
-        """A fault in a situation, the latest more often; half the time by blows, so that what many have in common comes up often."""
+    def _draw_aimed_fault(self) -> Inject:
+        """Draw a fault aimed at a recent injection point.  Half of the draws ignore duplicates, and the other half favour frequent points.
+        """
         random = self._random
         there = self._situations
         if there and random.random() < 0.5:
-            return self._lasting(there[min(int(random.expovariate(0.3)), len(there) - 1)])
-        blow = self._blow()
+            return self._redraw_duration(there[min(int(random.expovariate(0.3)), len(there) - 1)])
+        blow = self._draw_injected_fault()
         if not blow.crossings:
-            return self._lasting(blow.action)
-        return self._lasting(in_situation(blow, blow.crossings[min(int(random.expovariate(0.7)), len(blow.crossings) - 1)]))
+            return self._redraw_duration(blow.action)
+        return self._redraw_duration(in_situation(blow, blow.crossings[min(int(random.expovariate(0.7)), len(blow.crossings) - 1)]))
 
     def _faults(self, count: int, fresh: float) -> list[Inject]:
-        """None if the scenario has no kinds of fault."""
+        """Draw `count` faults, or none if there are no fault kinds to draw from."""
         return [self._fault(fresh) for _ in range(count)] if self._kinds or self._clues.blows else []
 
     def _fault(self, fresh: float) -> Inject:
-        """Any, with probability `fresh`, mostly at the first role; or one that struck, in its situation or at a time."""
+        """Draw a new fault with probability `fresh`, usually aimed at the first role.  Otherwise reuse a fault of the failing run."""
         random = self._random
         if self._clues.blows and (random.random() >= fresh or not self._kinds):
-            return self._situated() if random.random() < 0.5 else self._lasting(self._blow().action)
+            return self._draw_aimed_fault() if random.random() < 0.5 else self._redraw_duration(self._draw_injected_fault().action)
         fault = drawn(random.choice(self._kinds), random, self._cast)
         if self._cast.roles and random.random() < 0.6:
-            fault = _aimed(fault, self._cast.roles[0])
-        return self._lasting(Inject(0.0, fault), 1.0)
+            fault = _retarget(fault, self._cast.roles[0])
+        return self._redraw_duration(Inject(0.0, fault), 1.0)
 
-    def _lasting(self, action: Inject, likely: float = 0.7) -> Inject:
-        """Mostly longer: what happens while a fault lasts has more room then."""
+    def _redraw_duration(self, action: Inject, likely: float = 0.7) -> Inject:
+        """Redraw the fault's duration with probability `likely`.  A longer fault leaves more time for the bug to occur."""
         random = self._random
         if random.random() >= likely:
             return action
         durations = [AT_ONCE, AT_ONCE, 0.1, 1.0] if isinstance(action.fault, Kill | PowerLoss) else [0.3, 1.0, 2.0, 2.0]
         return msgspec.structs.replace(action, fault=msgspec.structs.replace(action.fault, duration=random.choice(durations)))
 
-    def _timed(self, actions: Sequence[Action], first: float) -> list[Action]:
-        """The actions in this order, from this time on, with gaps of a millisecond to a second."""
+    def _assign_times(self, actions: Sequence[Action], first: float) -> list[Action]:
+        """Give the actions new times in order, starting at `first`, with random gaps from a millisecond to a second."""
         at, longest = first, self._random.choice([10.0, 100.0, 1000.0])
         timed: list[Action] = []
         for action in actions:

@@ -1,13 +1,11 @@
-"""The last moments of a failing run, drawn anew: a few of its last actions, soon after the beginning.
+"""Resample the end of a failing run: keep a few of its last actions, and move them near the start.
 
-A run of a hundred actions that fails late often needs only a handful of them, and yet passes as soon as one of the others is taken out:
-each deletion moves the time-outs of whoever was struck, and with them all that follows.  To take a few alone moves everything, too,
-but such a schedule is short, so that dozens of them cost what one run of the whole does, and one in thirty or so meets the moment again.
+A long run that fails late often needs only a few actions, yet passes when any other action is deleted, because each deletion shifts later
+timeouts.  Keeping only a few actions also changes the timing.  But such schedules are cheap to run, and roughly one in thirty reproduces
+the failure.
 
-What such schedules must keep is when things happened.  A fault that waits for a boundary would wait for another crossing, and strike at
-another time; so here it strikes when it did strike, and the gaps between the actions mostly stay what they were.
-
-All of it is pure; whether an ending fails is for a run to say.
+The candidates preserve relative timing.  A fault that waited for a boundary is usually injected at the time when it originally fired, and
+the gaps between actions usually stay the same.
 """
 
 from __future__ import annotations
@@ -27,31 +25,31 @@ from .simplify import moved, time_of
 __all__ = ["ending"]
 
 LEAST, MOST = 3, 8
-"""How many actions are taken."""
+"""The minimum and maximum number of actions to keep."""
 
 LATEST = 1.0
-"""Virtual seconds at most that the system is given before the first action."""
+"""The latest time of the first action, in virtual seconds."""
 
 
 def ending(record: Record, number: int) -> Schedule:
-    """The `number`-th ending of a failing run, with fewer actions or without its noise."""
+    """Return candidate `number`, which keeps a few of the last actions.  It has fewer actions than the failing run, or no noise."""
     schedule = record.schedule
     random = Random(keyed_integer(schedule.seed, "ending", number))
-    actions = _as_struck(record, by_role=random.random() < 0.5) if random.random() < 0.85 else list(schedule.actions)
+    actions = _with_actual_times(record, by_role=random.random() < 0.5) if random.random() < 0.85 else list(schedule.actions)
     actions = [action for action in actions if action.at <= record.ended]
     size, recent = min(random.randint(LEAST, MOST), len(actions) - (not noisy(schedule))), random.choice([0.3, 0.6])
     chosen: dict[int, Action] = {}
     while len(chosen) < size:
-        place = len(actions) - 1 - int(random.expovariate(recent))  # the latest ones more often
+        place = len(actions) - 1 - int(random.expovariate(recent))  # prefer late actions
         if place >= 0:
             chosen[place] = actions[place]
-    last = _earlier([chosen[place] for place in sorted(chosen)], random)
+    last = _move_to_start([chosen[place] for place in sorted(chosen)], random)
     noise = random.choice([schedule.noise, Noise()]) if size < len(actions) else Noise()
     return schedule.replace(seed=random.getrandbits(32), noise=noise, overrides=(), actions=last)
 
 
-def _as_struck(record: Record, *, by_role: bool) -> list[Action]:
-    """The actions, faults at the times at which they struck; with `by_role` whoever then has the role that the one they struck had."""
+def _with_actual_times(record: Record, *, by_role: bool) -> list[Action]:
+    """Return the actions with each fault at the time when it fired.  With `by_role`, a fault targets the role that its victim had then."""
     strikes = {strike.action: strike for strike in record.strikes if strike.struck and strike.hosts}
     roles: dict[tuple[str, int], str] = {}
     if by_role:
@@ -70,14 +68,14 @@ def _as_struck(record: Record, *, by_role: bool) -> list[Action]:
             return action
         fault, role = action.fault, roles.get((strike.hosts[0], strike.index))
         target = getattr(fault, "target", None)
-        aimed = strike.hosts[0] if target == ANY else target  # without a boundary nobody is "any"
+        aimed = strike.hosts[0] if target == ANY else target  # "any" is only valid with a boundary
         return Inject(strike.time, fault if target is None else msgspec.structs.replace(fault, target=role or aimed))
 
     return sorted((plain(place, action) for place, action in enumerate(record.schedule.actions)), key=time_of)
 
 
-def _earlier(actions: list[Action], random: Random) -> tuple[Action, ...]:
-    """The actions soon after the beginning; one time in five closer together."""
+def _move_to_start(actions: list[Action], random: Random) -> tuple[Action, ...]:
+    """Move the actions near the start of the run.  One time in five, also shorten the gaps between them."""
     closer = random.choice([0.5, 0.1, 0.02]) if random.random() < 0.2 else 1.0
     first = random.uniform(0.0, LATEST)
     return tuple(moved(action, round(first + (action.at - actions[0].at) * closer, 4)) for action in actions)

@@ -1,10 +1,10 @@
-"""Immigrants: short, new schedules without noise, for the evolutionary search in `evolve.py`.
+"""Random restarts: short, new schedules without noise, for the evolutionary search in `evolve.py`.
 
-A mutation stays close to its parent, so it cannot leave a failure that rests on a chain of coincidences.  An immigrant looks for another
-way to the same failure.  It keeps the fault budget and the settings of the failing run, and at most a few of its actions.
+A mutation stays close to its parent, so it cannot escape a failure that rests on a chain of coincidences.  A random restart looks for
+another way to the same failure.  It keeps the fault budget and usually the settings of the failing run, and at most a few of its actions.
 
-Each function is a source of candidates: it gets the parent's record, the scenario, the boundaries to which faults may be moved, and the
-search's random numbers.  Only a run can tell whether a candidate fails.
+Each function takes the parent's record, the scenario, the boundaries to which faults may be moved, and a random generator.  It returns a
+candidate for the shrinker to run.
 """
 
 from __future__ import annotations
@@ -34,30 +34,32 @@ from .simplify import time_of
 __all__ = ["contenders", "generated", "leader_crashes", "one_round", "quick_failovers"]
 
 PREFIX = 20
-"""How many actions of a generated schedule an immigrant takes."""
+"""The number of actions that a random restart takes from a generated schedule."""
 
 
 def generated(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """The beginning of a generated schedule."""
+    """Return the first actions of a newly generated schedule."""
     fresh = generate(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant)
     return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
 def contenders(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """Clients contend under partial broadcasts, or across a bridge: that one fault may do what took several cuts and much noise."""
+    """Return a schedule in which clients contend under partial broadcasts or across a bridge.  One such fault may replace several
+    partitions.
+    """
     fresh = contended(scenario, random.getrandbits(32), mutant=record.schedule.mutant, bridged=random.random() < 0.4)
     return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
 def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """Each new leader crashes at a boundary; a mutation if the scenario has no leader that may crash."""
+    """Return a schedule that crashes each new leader at a boundary.  Fall back to a mutation if the scenario has no leader to crash."""
     known = replacements(scenario)
     if known is None or not known.after or (crash := _leader_crash(record, scenario, random)) is None:
         return mutated(record, scenario, crossings, random)
     leader = scenario.roles[0]
     events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
-    # Armed together, the crashes leave no leader undisturbed.  The last is armed later, so that the run lasts until the others have struck.
+    # Crashes that are armed together hit successive leaders.  The last is armed later, so that the run lasts until the others have fired.
     times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]
     actions = tuple(
         Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events)))
@@ -67,21 +69,21 @@ def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence
 
 
 def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """A few of the calls that the evidence names, close together, while leaders restart; a mutation if none may crash.
+    """Return a few of the calls that the evidence names, close together, while leaders restart.
 
-    The first leader mostly falls in the middle of the first call, whose client is left in doubt and tries again.  A restart changes the
-    leader sooner than a time-out does, so it may do what took a slow network and several cuts.
+    The first leader usually crashes during the first call, so that its client retries.  A restart changes the leader faster than a timeout,
+    and may replace a slow network and several partitions.  Fall back to a mutation if the scenario has no leader to crash.
     """
     known, crash = replacements(scenario), _leader_crash(record, scenario, random)
     if known is None or crash is None:
         return mutated(record, scenario, crossings, random)
     leader, clients = scenario.roles[0], scenario.client_names()
-    calls = _few(named_calls(record), random)
+    calls = _draw_few_calls(named_calls(record), random)
     at, gap = known.seconds * random.uniform(2.0, 4.0), known.seconds * log_uniform(random, 0.3, 2.0)
     actions: list[Action] = []
     for place, call in enumerate(calls):
-        at += 3 * known.seconds * (place == len(calls) - 1 and random.random() < 0.7)  # the last looks at what has come of it
-        # The first client may wait for long, and calls nobody meanwhile.
+        at += 3 * known.seconds * (place == len(calls) - 1 and random.random() < 0.7)  # the last call observes the result
+        # The first client may be blocked for a long time, so the other clients make the later calls.
         actions.append(replace(call, at=round(at, 3), client=random.choice(clients[1:] or clients) if place else clients[0]))
         at += gap * random.random()
     times = [action.at for action in actions[:-1]]
@@ -96,8 +98,8 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
     return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=tuple(sorted(actions, key=time_of)))
 
 
-def _few(calls: Sequence[Call], random: Random) -> list[Call]:
-    """Three to five of these calls, different ones first, by time; half of the time all but the first are shuffled."""
+def _draw_few_calls(calls: Sequence[Call], random: Random) -> list[Call]:
+    """Draw up to five calls, preferring distinct ones, and sort them by time.  Half of the time, shuffle all but the first."""
     shuffled = random.sample(calls, len(calls))
     different = list({repr((call.operation, call.arguments)): call for call in shuffled}.values())
     few = sorted([*different, *(call for call in shuffled if call not in different)][: random.choice([3, 4, 4, 4, 5])], key=time_of)
@@ -107,7 +109,7 @@ def _few(calls: Sequence[Call], random: Random) -> list[Call]:
 
 
 def _leader_crash(record: Record, scenario: type[Scenario], random: Random) -> Fault | None:
-    """A crash of the leader, of a kind that the scenario has; None if it has none, or the one drawn is for a host outside of the system."""
+    """Draw a crash aimed at the leader.  Return None if the scenario has no crash faults, or if the drawn one targets an external host."""
     cast = scenario.cast()
     kinds = [kind for kind in fault_mix(scenario, record.schedule.mutant) if kind[0] in CRASHES]
     crash = drawn(random.choice(kinds), random, cast) if kinds else None
@@ -117,10 +119,10 @@ def _leader_crash(record: Record, scenario: type[Scenario], random: Random) -> F
 
 
 def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    """One of the parent's faults that strike at a time, one that waits for a boundary, and its last call; a mutation if it lacks a sort.
+    """Return one timed fault of the parent, one fault that waits for a boundary, and the last call.  Fall back to a mutation if a fault is
+    missing.
 
-    Many changes of leader may only serve to get round a setting under which a single one does no harm.  So about half of the settings
-    become the simplest.
+    Repeated failovers may be needed only under a particular setting, so each setting is reset to its simplest value with probability 0.5.
     """
     known, actions = replacements(scenario), without_idle(record)
     faults = [action for action in actions if isinstance(action, Inject)]

@@ -1,7 +1,7 @@
-"""Trials: runs of candidates, each kept if it fails as the original did.
+"""Run shrinking candidates, and keep those that fail in the same way as the original.
 
-`budget` bounds the number of runs, and `SLOW_RUNS` those that hang until the watchdog ends them or flood until their events are used
-up, since the answer is wanted soon.  What is kept never depends on how fast the machine is.
+`budget` limits the number of runs.  `SLOW_RUNS` limits the runs in which a host hangs or floods the network, because each takes many
+seconds.  Whether a candidate is kept never depends on the speed of the machine.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from ..crashes.reasons import same_reason
 __all__ = ["Spent", "Trials"]
 
 SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
-"""Kinds of evidence that take ten seconds and more to come by, and how many runs may end with one."""
+"""The kinds of evidence whose runs take ten seconds or more, and the number of such runs that ends shrinking."""
 
 _Item = TypeVar("_Item")
 
 
 class Spent(Exception):  # noqa: N818
-    """The budget of runs is used up."""
+    """Shrinking must end, because the run budget is used up or a stop was requested."""
 
 
 class Trials:
-    """Runs candidates.  `_kept` is the last one that failed as the original did, at first the original itself."""
+    """The candidate runner of the shrinker.  `_kept` is the latest run that failed in the same way, initially the original."""
 
     def __init__(
         self,
@@ -65,7 +65,7 @@ class Trials:
         return self._kept.schedule
 
     def _try(self, candidate: Schedule) -> bool:
-        """Run a candidate; keep it if it fails in the same way."""
+        """Run a candidate that has not been tried yet.  Keep it and return True if it fails in the same way."""
         if candidate == self._now:
             return False
         name = blake2b(repr(candidate).encode("utf-8", "surrogatepass"), digest_size=16).digest()
@@ -82,25 +82,25 @@ class Trials:
         self.better()
 
     def _failing(self, candidate: Schedule, *, like: Record | None = None) -> Record | None:
-        """Run a candidate; its record if it fails in the same way.
+        """Run a candidate, and return its record if it fails in the same way.
 
-        If the run `like` failed before its calm phase, the candidate must too.  That saves the calm phase of all that pass.
+        If the run `like` failed before its recovery phase, the candidate must too.  Passing candidates can then skip that phase.
         """
         self._spend()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        record = (_stopped_before_calm if early else run)(candidate, self._scenario)
+        record = (_run_until_recovery if early else run)(candidate, self._scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
         wanted = same_reason(self._failure, record.failure, self._scenario) and self.accepts(record)
-        return record if wanted and self._is_the_same(record) else None
+        return record if wanted and self._has_same_failure(record) else None
 
-    def _is_the_same(self, record: Record) -> bool:
-        """It fails as the original does, whichever property saw it first: that depends on how long the run is.
+    def _has_same_failure(self, record: Record) -> bool:
+        """Return True if the run violates the original property with the original kind of evidence.
 
-        So the property that saw the original is asked about a run that goes on after the violation, unless what there is will do:
-        linearizability is closed under prefixes.
+        Another property may have ended the run first.  In that case, repeat the run to its end and check the original property.  A
+        linearizability violation in the partial history needs no second run, because later events cannot repair it.
         """
         if any(verdict.signature == self._signature for verdict in record.verdicts if verdict.status is Status.INVALID):
             return True
@@ -115,7 +115,7 @@ class Trials:
         return any(verdict_of(prop, history).signature == self._signature for prop in alike)
 
     def _spend(self) -> None:
-        """Account for one run, unless somebody wants no more."""
+        """Count one run against the budget.  Raise `Spent` if the budget is used up or a stop was requested."""
         if self._stop():
             raise Spent
         if self.runs >= self._budget or self._slow_left <= 0:
@@ -123,7 +123,7 @@ class Trials:
         self.runs += 1
 
     def _delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], *, least: int = 1) -> None:
-        """Delta debugging: remove ever smaller runs of items while the failure stays, down to this many at a time."""
+        """Apply delta debugging: delete chunks of `items` while the failure remains, halving the chunk size down to `least`."""
         kept = tuple(items)
         size = len(kept)
         while size >= least:
@@ -137,8 +137,8 @@ class Trials:
             size = size // 2 if size > 1 or not kept else 0
 
 
-def _stopped_before_calm(schedule: Schedule, scenario: type[Scenario]) -> Record | None:
-    """The record that `run` gives, if a violation ends the run before its calm phase; else None."""
+def _run_until_recovery(schedule: Schedule, scenario: type[Scenario]) -> Record | None:
+    """Return the record of a schedule if a violation ends its run before the recovery phase, and otherwise None."""
     session = Session.under(schedule, scenario)
     try:
         with session.world.drive:

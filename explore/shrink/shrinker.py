@@ -1,41 +1,33 @@
-"""Shrinking a failing schedule to the few actions that matter.
+"""Shrink a failing schedule to the few actions that matter.
 
-The shrinker edits schedules and runs them; a candidate is accepted only if it violates the same property with the same kind of
-evidence, and is smaller (`ordering.py`).  Everything it does is a consequence of two facts: every subset of a schedule's actions is a
-valid schedule (a fault that does not apply does nothing), and noise is keyed (taking an action out does not reshuffle what happens
-to the rest).
+Hypothesis shrinks a stream of choices and cannot see the structure of a schedule, so this shrinker edits schedules directly.  A candidate
+is accepted if it is smaller (`ordering.py`) and violates the same property with the same kind of evidence.  Two facts make this work.
+Every subset of a schedule's actions is a valid schedule, and deleting an action does not reshuffle the noise of the others.
 
-What is tried is a function of the schedule and of its run; what was tried before decides only what comes first.  So shrinking ends when a
-whole round finds nothing, and whoever shrinks the result once more finds nothing either, unless a limit ended it.
+A round is a list of short steps (`_steps`), ordered by expected gain per run.  A new round starts when a step reduces the number of actions
+or the noise, or simplifies a schedule that is already readable.  Shrinking ends when a whole round makes no progress, so shrinking the
+result again changes nothing.  If a limit ends it earlier, it can resume at the next step.
 
-A round is a row of short steps (`_steps`), what wins most for its runs first.  As soon as one leaves less to understand, or plainer details
-of a readable schedule, the next round begins.  Whoever goes on with a schedule that a limit had cut off begins with the step after those
-that had been tried in vain.
+The steps are:
 
-- **Reducing.** Noise goes, all of it, under this seed or in a variant, or sort by sort. So do actions that did nothing (`idle_actions.py`):
-  faults that never struck, calls that never began, whatever came after the violation. Delta debugging of actions follows (Zeller and
-  Hildebrandt's ddmin, with complements only), also with other settings and with faults that are armed only just before they strike.
-- **The write that a power loss tore**, among a few calls and without noise (`losses` in `resample.py`).
-- **Evolutionary search** (`evolve.py`), where more than six actions or any noise is left.  Several independent searches take turns
-  with the steps below.
-- **Long outages** (`outages.py`) in place of all faults and noise, after each evolutionary search that has stagnated.
-- **Endings** (`resample_tail.py`), where many actions are left or noise matters: a few of the last ones, soon after the beginning.
-- **A slow part** instead of noise, where more than a handful of actions is left (`denoise.py`).
-- **Trouble** around the few calls that are left, where noise matters: hosts that do not hear of one, or crash meanwhile (`denoise.py`).
-- **A closer look.** Noise is told as a slow disk or a slow network, or not needed at other times (`denoise.py`); only then it becomes
-  single decisions ("drop n1 -> n2 at 0.204 s"), of which delta debugging leaves a few, and those become faults with names where that is
-  possible. Faults strike earlier, at boundaries or at plain times, if another action can go with that. Then settings, faults, clients,
-  numbers, durations and times become simpler. Where many actions are left, only noise is looked at before the first sketches.
-- **One thing for another**, where more than a handful is left: damage that is counted from the end of a file, so that less may be written
-  before it; one action less and another with other details or elsewhere in the order, or a fault once more for several calls
-  (`swap.py`).
-- **Faults far apart** (`far_apart` in `resample.py`), where more than a handful or noise is left. If delta debugging leaves a long
-  schedule, they come before the evolutionary search.
-- **Schedules drawn anew** from what the run tells of itself: sketches (`resample.py`), endings, and all actions but one at slightly other
-  times. Where every deletion moves everything that comes after, this gets by at once where ddmin is stuck.
+- Reduction: remove noise and actions without effect (`idle_actions.py`).  Then apply delta debugging (Zeller and Hildebrandt's ddmin, with
+  complements only), also under other settings and with faults armed late (`arming.py`).
+- Torn writes: keep only a few calls around a power loss (`losses` in `resample.py`).
+- Evolutionary search (`evolve.py`), while more than six actions or any noise remains.  Several independent searches alternate with the
+  other steps.
+- Long outages (`outages.py`) in place of all faults and noise, after each search that made no progress.
+- Tail resampling (`resample_tail.py`): keep a few of the last actions and move them near the start.
+- Denoising (`denoise.py`): replace noise with explicit faults or other timings.  If that fails, convert the noise to individual decisions
+  and delete most of those.
+- Anchoring: a fault that must hit a very short window depends on all earlier timing.  Tying it to a boundary lets noise and other actions
+  be deleted.
+- Simplification (`simplify.py`) of settings, faults, clients, numbers, durations and times.
+- Swaps (`swap.py`): delete one action while changing, moving or repeating another.
+- Resampling (`resample.py`): draw small schedules from the failure's evidence.  This helps when every deletion shifts the timing of later
+  events.
 
-A step that is no improvement by itself, a schedule drawn anew for example, is a *venture*: what the passes make of it is kept if it is
-smaller than what there was before.
+Some steps are speculative (`_try_speculatively`).  They start from a candidate that is not smaller, reduce it, and keep the result only if
+it beats the previous schedule.
 """
 
 from __future__ import annotations
@@ -72,65 +64,72 @@ from .swap import exchanges, recurrences, reorderings
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
 
 BUDGET = 10_000
-"""Runs that shrinking one failure may take; commands and pytest stop sooner where these take longer than a minute."""
+"""The default limit on the runs for shrinking one failure.  The commands and the pytest plugin also have a time limit."""
 
 VARIANTS = 16
-"""How many quiet variants are tried where noise seems to matter."""
+"""The number of variants without noise that are tried for a noisy schedule."""
 
 ANCHORS = 4
-"""How many boundaries before a strike are tried as its anchor."""
+"""The number of boundaries before an injection that are tried as its anchor."""
 
 LULLS = 24
-"""In how many moments between two events of its host a fault is tried."""
+"""The number of gaps between a host's events at which a fault is tried."""
 
 SEVERAL = 10
-"""With how many actions it is worth to look at each in detail."""
+"""The number of actions up to which the detailed passes are worth their runs."""
 
 LONG, PROBES = 40, 60
-"""With more actions than this trains are tried first, and how many."""
+"""A schedule with more than `LONG` actions first gets `PROBES` candidates that repeat the decisive call."""
 
 PARTS = 8
 """The first deletions from a long schedule take at least an eighth of its actions."""
 
 FAR_APART = 200
-"""How many schedules of faults that are far apart make a step."""
+"""The number of candidates with widely spaced faults in one step."""
 
 TROUBLED = 300
-"""How many quiet schedules, in which hosts do not hear of calls, or crash, make a step; there are three more such steps at the end."""
+"""The number of `troubled` candidates in one step.  A round has up to four such steps."""
 
 ENDINGS = 400
-"""How many endings of a long schedule are tried, or of one in which noise matters."""
+"""The number of tail resamples in one round."""
 
 SLICE, AT_FIRST = 50, 2
-"""How many endings or sketches make a step, and how many steps of endings come before a closer look; three times as many of sketches."""
+"""The number of resampled candidates in one step, and the number of tail-resampling steps that precede the detailed passes."""
 
 FEW = 3
-"""With more actions than this endings are tried as well as sketches."""
+"""Above this many actions, the resampling step also draws tail resamples."""
 
 HANDFUL = 4
-"""With more actions than this one thing is tried for another."""
+"""Above this many actions, swaps and other settings are tried."""
 
-PATIENCE = 80
-"""How many sketches are tried per action that is left; three times as many if there are more than people like to read."""
+RESAMPLES_PER_ACTION = 80
+"""The number of resampled candidates per remaining action.  It is tripled while there are more than `READABLE` actions."""
 
 STAGNATION = (100, 300, 600, 600, 600)
-"""After how many candidates without progress each evolutionary search of a round ends.  The first are short, so that other steps soon
-get a turn."""
+"""For each evolutionary search of a round, the number of candidates without progress that ends it.  Early searches are short, so that other
+steps get a turn.
+"""
 
 OUTAGES = 200
-"""How many schedules with long outages make a step."""
+"""The number of candidates with long outages in one step."""
 
 MOMENTS = 60
-"""How many quiet schedules with other times are tried where noise seems to matter."""
+"""The number of randomly retimed candidates that are tried in place of noise."""
 
 
 class Shrunk(msgspec.Struct, frozen=True):
-    """What shrinking made of a failure: the record of the smallest failing schedule, and how many runs it took.
+    """The result of shrinking.
 
-    `before` and `decisions` say how many actions and single decisions of noise there were.
-
-    It might have become smaller yet where it ended early: `cut_short` says that this was because its runs hang or flood, `spent` that it
-    used up its runs or, if it is `late`, its time, and `stopped` that somebody asked it to stop.  Whoever goes on begins with step `next`.
+    Attributes:
+        record: The run of the smallest failing schedule.
+        runs: The number of runs that shrinking took.
+        before: The original number of actions.
+        cut_short: Shrinking ended early because its runs hang or flood the network.
+        spent: Shrinking reached its run limit or its time limit.
+        stopped: Shrinking was interrupted.
+        late: The limit that was reached is the time limit.
+        next: The step at which to resume.
+        decisions: The original number of individual noise decisions.
     """
 
     record: Record
@@ -150,17 +149,23 @@ class Shrunk(msgspec.Struct, frozen=True):
 
     @property
     def actions(self) -> int:
-        """How many actions are left."""
+        """The number of actions in the shrunk schedule."""
         return len(self.schedule.actions)
 
 
 class Shrinker(Trials):
-    """Shrinks one failing record, in at most `budget` runs (None: `BUDGET`).
+    """The shrinker for one failing run.
 
-    It begins with step `first`, since those before were tried in vain on this very record; they come last.
+    To add a time limit, set the attribute `late` to a function that returns True when the time is up.  Without one, the result does not
+    depend on the speed of the machine.
 
-    `each` is called after every run; `stop` is asked before every run and ends the shrinking as a spent budget does.  So does `late`, which
-    whoever has a clock may set: what is kept otherwise never depends on how fast the machine is.
+    Args:
+        scenario: The scenario class, without the mutant applied.
+        record: The failing run.
+        budget: The maximum number of runs, by default `BUDGET`.
+        each: Called after every run.
+        stop: Called before every run.  Shrinking ends if it returns True.
+        first: The step to start with, when resuming.  The earlier steps are tried last.
     """
 
     def __init__(
@@ -178,13 +183,13 @@ class Shrinker(Trials):
         self.late: Callable[[], bool] = lambda: False
         self._traced: tuple[Schedule, list[tuple[TraceEvent, Crossing]]] | None = None
         self._before = record.schedule
-        self._aside: list[Record] = []
+        self._checkpoints: list[Record] = []
         self._first = first
 
     @property
     def best(self) -> Record:
-        """The smallest failing record found so far, at any time."""
-        return min((*self._aside, self._kept), key=lambda record: size(record.schedule, self._scenario))
+        """The smallest failing record so far.  It is valid even in the middle of a step."""
+        return min((*self._checkpoints, self._kept), key=lambda record: size(record.schedule, self._scenario))
 
     def shrink(self) -> Shrunk:
         """Run all passes until none of them makes progress, or until the budget is spent."""
@@ -193,21 +198,21 @@ class Shrinker(Trials):
 
     def _shrink(self) -> Shrunk:
         ended = False
-        place, vain, before = self._first, 0, self._kept
+        place, stalled, before = self._first, 0, self._kept
         try:
-            self._tidy()
+            self._delete_idle()
             if not place:
                 self._probe()
-            while vain < len(steps := self._steps()):
+            while stalled < len(steps := self._steps()):
                 before = self._kept
                 steps[place % len(steps)]()
-                vain = 0 if self._kept is not before else vain + 1
-                # Until the schedule is readable, other details are not worth a new round: its searches would keep later steps waiting.
-                begins = load(self._now) < load(before.schedule) or (not vain and self._readable)
+                stalled = 0 if self._kept is not before else stalled + 1
+                # Until the schedule is readable, simpler details do not start a new round, whose searches would delay the later steps.
+                begins = load(self._now) < load(before.schedule) or (not stalled and self._readable)
                 place = 0 if begins else place + 1
         except Spent:
             ended = True
-        self._kept, self._aside = self.best, []
+        self._kept, self._checkpoints = self.best, []
         cut_short = self._slow_left <= 0
         late = self.late()
         spent = ended and not cut_short and (self.runs >= self._budget or late)
@@ -215,62 +220,62 @@ class Shrinker(Trials):
         if load(self._now) < load(before.schedule):
             place = 0
         elif place == self._first and self.runs:
-            place += 1  # a step that takes longer than there is time must not keep the others from being tried
+            place += 1  # a step that exceeds the limit must not block the others on every resume
         upcoming = place % len(self._steps()) if ended else 0
         actions, decisions = len(self._before.actions), len(self._before.overrides)
         return Shrunk(self._kept, self.runs, actions, cut_short, spent, stopped, late=spent and late, next=upcoming, decisions=decisions)
 
     def _steps(self) -> list[Callable[[], object]]:
-        """What is tried on what there is, in this order, until something of it gets on."""
+        """Return the steps of one round for the current schedule, in order."""
         steps = self._greedy_steps()
         if self._readable:
             return steps
         first, *others = (partial(self._search, number) for number in range(len(STAGNATION)))
         for number, search in enumerate(others, 1):
             steps.insert(4 * number - 1, search)  # three greedy steps between two searches
-        if len(self._now.actions) > LONG:  # deleting these one by one may take all the time there is
-            return [self._reduce_coarsely, self._lose, self._strike_apart, first, *steps]
-        return [partial(self._reduce, thorough=False), self._lose, first, *steps]
+        if len(self._now.actions) > LONG:  # full delta debugging could use up the time limit
+            return [self._reduce_coarsely, self._try_torn_writes, self._try_spaced_faults, first, *steps]
+        return [partial(self._reduce, thorough=False), self._try_torn_writes, first, *steps]
 
     def _greedy_steps(self) -> list[Callable[[], object]]:
-        """The steps that work on the best schedule alone."""
-        endings = [partial(self._end_anew, first) for first in range(0, ENDINGS, SLICE)]
-        sketches = [partial(self._sketch, first) for first in range(0, self._patience(), SLICE)]
-        apart = [partial(self._strike_apart, first) for first in (0, FAR_APART)]
-        closely: list[Callable[[], object]] = [self._look_closely, self._reduce, self._reorder]
+        """Return the steps that work on the best schedule alone, without a population."""
+        endings = [partial(self._resample_tail, first) for first in range(0, ENDINGS, SLICE)]
+        sketches = [partial(self._resample, first) for first in range(0, self._resample_count(), SLICE)]
+        apart = [partial(self._try_spaced_faults, first) for first in (0, FAR_APART)]
+        closely: list[Callable[[], object]] = [self._run_detailed_passes, self._reduce, self._reorder]
         if len(self._now.actions) > SEVERAL:
             early, late = sketches[: 3 * AT_FIRST], sketches[3 * AT_FIRST :]
-            steps: list[Callable[[], object]] = [self._reduce, apart[0], *endings[:AT_FIRST], self._look_at_noise, self._reduce]
+            steps: list[Callable[[], object]] = [self._reduce, apart[0], *endings[:AT_FIRST], self._denoise_cheaply, self._reduce]
             if len(self._now.actions) <= 2 * SEVERAL:
                 return [*steps, *closely, *early, *endings[AT_FIRST:], *late, self._exchange]
             return [*steps, *early, *endings[AT_FIRST:], *closely, *late, self._exchange]
         if self._noisy:
-            quieting: list[Callable[[], object]] = [self._strike_in_lulls, self._trouble_calls]
-            if len(self._now.actions) > HANDFUL:  # every fault has lulls to try, so with many faults that step comes last
-                quieting = [self._slow_a_part, self._trouble_calls, self._strike_in_lulls]
+            quieting: list[Callable[[], object]] = [self._inject_between_events, self._disturb_calls]
+            if len(self._now.actions) > HANDFUL:  # `_inject_between_events` is expensive with many faults, so it comes last
+                quieting = [self._try_slow_component, self._disturb_calls, self._inject_between_events]
             steps = [self._reduce, *quieting, *endings[:AT_FIRST], *closely]
-            more = [partial(self._trouble_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
+            more = [partial(self._disturb_calls, first) for first in range(TROUBLED, 4 * TROUBLED, TROUBLED)]
             return [*steps, *endings[AT_FIRST:], self._exchange, *sketches, *apart, *more]
         steps = [self._reduce, *closely, self._exchange, *sketches]
         if len(self._now.actions) <= HANDFUL:
             return steps
-        outages = [partial(self._try_outages, first) for first in (0, OUTAGES)] if self._readable else []  # else they follow the searches
+        outages = [partial(self._try_outages, first) for first in (0, OUTAGES)] if self._readable else []  # otherwise `_search` tries them
         return [*steps, *outages, apart[0]]
 
     def _reduce(self, *, thorough: bool = True) -> None:
-        """Remove noise and actions; if `thorough`, also under other settings."""
-        self._quieten()
-        self._tidy()
+        """Remove noise and actions.  If `thorough`, also try other settings and replace power losses with kills."""
+        self._reduce_noise()
+        self._delete_idle()
         if thorough:
-            self._soften()
+            self._weaken_power_losses()
             self._try_settings()
         self._delete_pinned()
         self._delete_actions()
 
     def _reduce_coarsely(self) -> None:
-        """Remove noise, and actions in large parts only."""
-        self._quieten()
-        self._tidy()
+        """Remove noise, and delete actions in large chunks only."""
+        self._reduce_noise()
+        self._delete_idle()
         self._delete_parts(4 * PARTS)
 
     def _search(self, number: int) -> None:
@@ -290,15 +295,15 @@ class Shrinker(Trials):
         asked = run(alone, self._scenario, trace=True, judge=False).asked
         self._each()
         hosts = {call.operation: asked.get(place, ()) for place, call in enumerate(alone.actions) if isinstance(call, Call)}
-        any(self._draw_anew(outage(clues, self._scenario, hosts, number)) for number in range(first, first + OUTAGES))
+        any(self._try_resampled(outage(clues, self._scenario, hosts, number)) for number in range(first, first + OUTAGES))
 
     def _evolve(self, number: int) -> None:
-        """One evolutionary search, until the schedule is readable or the search stagnates."""
+        """Run an evolutionary search until the schedule is readable or the search stagnates."""
         crossings = [crossing for blow in self._clues().blows for crossing in blow.crossings]
         population = Population(self._kept, self._scenario, crossings, number)
-        tried, vain = {repr(self._now)}, 0
-        while vain < STAGNATION[number] and not self._readable:
-            vain += 1
+        tried, stalled = {repr(self._now)}, 0
+        while stalled < STAGNATION[number] and not self._readable:
+            stalled += 1
             parent, candidate = population.propose()
             if (name := repr(candidate)) in tried:
                 continue
@@ -315,52 +320,52 @@ class Shrinker(Trials):
                 if len(self._now.actions) <= LONG:
                     self._delete_actions()
                 population.add(self._kept)
-                vain = 0
+                stalled = 0
 
-    def _lose(self) -> None:
-        """A few calls and the power loss that did harm."""
-        any(map(self._draw_anew, losses(self._clues())))
+    def _try_torn_writes(self) -> None:
+        """Try short schedules around the last power loss that found unsynced data."""
+        any(map(self._try_resampled, losses(self._clues())))
 
-    def _look_at_noise(self) -> None:
-        """What noise did, while many actions are left."""
-        if self._noisy and self._name_noise():
-            self._strike_earlier()
+    def _denoise_cheaply(self) -> None:
+        """Try to replace the noise with explicit faults.  This is the cheap variant for long schedules."""
+        if self._noisy and self._replace_noise():
+            self._inject_earlier()
 
-    def _look_closely(self) -> None:
-        """What is worth its runs only where few actions are left."""
-        self._tell_noise()
+    def _run_detailed_passes(self) -> None:
+        """Run the detailed passes, which are worth their cost only on short schedules."""
+        self._denoise()
         self._wait_without_idle()
-        self._strike_earlier()
+        self._inject_earlier()
         self._anchor()
-        self._release()
+        self._unanchor()
         self._simplify()
         self._retime()
 
     # -- steps ------------------------------------------------------------------------------------
 
     def _try(self, candidate: Schedule) -> bool:
-        """Run a candidate if it is smaller; keep it if it fails in the same way."""
+        """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
         return size(candidate, self._scenario) < size(self._now, self._scenario) and super()._try(candidate)
 
-    def _venture(self, candidate: Schedule, *passes: Callable[[], None]) -> bool:
-        """Take a step that need not be an improvement, and keep what the passes make of it if that is one."""
+    def _try_speculatively(self, candidate: Schedule, *passes: Callable[[], None]) -> bool:
+        """Run a candidate of any size, and apply `passes` if it fails.  Keep the result and return True only if it is smaller."""
         before = self._kept
         if not super()._try(candidate):
             return False
-        self._aside.append(before)
+        self._checkpoints.append(before)
         try:
             for step in passes:
                 step()
         finally:
             if size(self._now, self._scenario) >= size(before.schedule, self._scenario):
                 self._kept = before
-            self._aside.remove(before)
+            self._checkpoints.remove(before)
         return self._kept is not before
 
     # -- passes -----------------------------------------------------------------------------------
 
-    def _quieten(self) -> None:
-        """Less noise."""
+    def _reduce_noise(self) -> None:
+        """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
         if not self._noisy:
             return
         calm = quiet(self._now)
@@ -370,19 +375,19 @@ class Shrinker(Trials):
             if getattr(self._now.noise, sort):
                 self._try(self._now.replace(noise=msgspec.structs.replace(self._now.noise, **{sort: 0.0})))
 
-    def _tidy(self) -> None:
-        """Actions that did nothing, and those after the violation, go."""
+    def _delete_idle(self) -> None:
+        """Delete the actions that had no effect, including those after the violation."""
         while self._try(self._now.replace(actions=without_idle(self._kept))):
             pass
 
     def _wait_without_idle(self) -> None:
-        """An action that did nothing may still put off the calm phase; then it goes, and the schedule says when that begins."""
+        """Delete actions without effect that only delay the recovery phase, and set `calm_at` to keep that delay."""
         actions = self._now.actions
         if len(busy := without_idle(self._kept)) < len(actions):
             self._try(self._now.replace(actions=busy, calm_at=max(round(actions[-1].at + LINGER, 6), self._now.calm_at)))
 
-    def _soften(self) -> None:
-        """Among few actions, a power loss that lost nothing becomes a kill; this is done early, in case the time runs out."""
+    def _weaken_power_losses(self) -> None:
+        """In a short schedule, replace each power loss that lost nothing with a kill.  This runs early in case time runs out."""
         for place, action in enumerate(self._now.actions if len(self._now.actions) <= READABLE else ()):
             strike = self._strike(place)
             if isinstance(action, Inject) and isinstance(action.fault, PowerLoss) and strike is not None and _lost_nothing(strike):
@@ -390,96 +395,96 @@ class Shrinker(Trials):
                 self._try(self._with(place, Inject(action.at, kill, action.boundary)))
 
     def _try_settings(self) -> None:
-        """Other settings, which may need fewer actions: a log that is cut after every second entry is soon cut."""
+        """Try other settings, which may need fewer actions.  For example, a low compaction threshold is reached with fewer writes."""
         if len(self._now.actions) <= HANDFUL:
             return
         for name, values in self._scenario.settings.items():
             for value in values:
                 changed = self._now.replace(settings={**self._now.settings, name: value})
-                self._venture(changed, self._tidy, self._delete_pinned, self._delete_actions)
+                self._try_speculatively(changed, self._delete_idle, self._delete_pinned, self._delete_actions)
 
     def _delete_pinned(self) -> None:
-        """Arm faults only just before they strike, and delete then.
+        """Arm each fault just before it fires, and then delete actions.
 
-        Actions that wait for the same boundary strike at successive crossings, so that taking one out moves all later ones.  Armed
-        at the time of its strike each is independent of the others.
+        Faults that wait for the same boundary fire at successive hits, so deleting one moves all later ones.  Arming them late makes them
+        independent.
         """
         strikes = {strike.action: strike for strike in self._kept.strikes}
         actions = tuple(pinned(action, strikes.get(place)) for place, action in enumerate(self._now.actions))
         late = self._now.replace(actions=tuple(sorted(actions, key=time_of)))
-        if late == self._now or self._venture(late, self._delete_actions):
+        if late == self._now or self._try_speculatively(late, self._delete_actions):
             return
-        # Much can be crossed at one moment: then it matters which crossing it is.
+        # A boundary can be hit several times at one instant, so retry with exact ordinals.
         self._spend()
-        self._venture(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
+        self._try_speculatively(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
 
     def _probe(self) -> None:
-        """On a long schedule, try trains of the decisive call and delete large parts: either may save most of the work."""
+        """On a long schedule, try repeating the decisive call and deleting large chunks.  Either may save most of the work."""
         if len(self._now.actions) <= LONG:
             return
         if named_calls(self._kept):
             clues = self._clues()
-            any(self._draw_anew(probe(clues, self._scenario, number)) for number in range(PROBES))
+            any(self._try_resampled(probe(clues, self._scenario, number)) for number in range(PROBES))
         self._delete_parts(PARTS)
 
     def _delete_parts(self, parts: int) -> None:
-        """Delta debugging that divides the actions into about so many parts at most."""
+        """Apply delta debugging with chunks of at least 1/`parts` of the actions."""
         self._delete(self._now.actions, lambda kept: self._now.replace(actions=kept), least=max(len(self._now.actions) // parts, 2))
 
-    def _strike_apart(self, first: int = 0) -> None:
-        """Faults far apart, a slice of such schedules.  One in a hundred or so fails, and what they shrink to differs: so all are tried."""
+    def _try_spaced_faults(self, first: int = 0) -> None:
+        """Try a slice of candidates with widely spaced faults.  Few of them fail and they shrink differently, so all are tried."""
         clues = self._clues()
         for number in range(first, first + FAR_APART * bool(clues.blows)):
-            self._draw_anew(far_apart(clues, self._scenario, number))
+            self._try_resampled(far_apart(clues, self._scenario, number))
 
-    def _trouble_calls(self, first: int = 0) -> None:
-        """What noise did by troubling some hosts around each of the few calls that are left."""
+    def _disturb_calls(self, first: int = 0) -> None:
+        """Try to replace the noise with faults that disturb some hosts around each call."""
         if self._noisy:
             now, places = self._now, tuple(dict.fromkeys(crossing for _, crossing in self._crossed()))
-            any(self._draw_anew(troubled(now, self._scenario, places, number)) for number in range(first, first + TROUBLED))
+            any(self._try_resampled(troubled(now, self._scenario, places, number)) for number in range(first, first + TROUBLED))
 
-    def _end_anew(self, first: int = 0) -> None:
-        """The last few actions, soon after the beginning, where many are left or noise seems to matter: a slice of such endings."""
+    def _resample_tail(self, first: int = 0) -> None:
+        """Try a slice of tail resamples, while the schedule is long or noisy."""
         number = first
         while (len(self._now.actions) > SEVERAL or self._noisy) and number < first + SLICE:
             drawn = ending(self._kept, number)
             if self._noisy and number % 2:
                 drawn = slowed(drawn, self._now, self._scenario, number)
-            number = first if self._draw_anew(drawn) else number + 1
+            number = first if self._try_resampled(drawn) else number + 1
 
-    def _patience(self) -> int:
-        """How many sketches are tried on what there is."""
+    def _resample_count(self) -> int:
+        """Return the number of resampled candidates to try for the current schedule."""
         left = len(self._now.actions)
-        return 0 if load(self._now) <= 1 else left * (PATIENCE if left <= READABLE else 3 * PATIENCE)
+        return 0 if load(self._now) <= 1 else left * (RESAMPLES_PER_ACTION if left <= READABLE else 3 * RESAMPLES_PER_ACTION)
 
-    def _sketch(self, first: int = 0) -> None:
-        """Small schedules drawn anew, a slice of them, until one is smaller than what there was."""
+    def _resample(self, first: int = 0) -> None:
+        """Try a slice of resampled schedules, until one leads to a smaller schedule."""
         clues, record, left = self._clues(), self._kept, len(self._now.actions)
         ways: list[Callable[[int], Schedule]] = [
             lambda number: other_moments(record.schedule, number, without=number % left),
             lambda number: sketch(clues, self._scenario, number),
             lambda number: ending(record, number),
         ][: 2 if left <= FEW else 3]
-        drawn = (ways[number % len(ways)](number // len(ways)) for number in range(first, min(first + SLICE, self._patience())))
-        # What fails all the more often for being large seldom becomes smaller than the few actions that there are.
-        any(self._draw_anew(anew) for anew in drawn if left > FEW or len(anew.actions) <= SEVERAL)
+        drawn = (ways[number % len(ways)](number // len(ways)) for number in range(first, min(first + SLICE, self._resample_count())))
+        # A large candidate fails more often, but rarely shrinks below a schedule that is already tiny.
+        any(self._try_resampled(anew) for anew in drawn if left > FEW or len(anew.actions) <= SEVERAL)
 
     def _exchange(self) -> bool:
-        """One thing for another, where more than a handful is left; True if that made progress."""
+        """Try swaps if more than `HANDFUL` actions are left.  Return True on progress."""
         if len(self._now.actions) <= HANDFUL:
             return False
         now = self._damaged_from_end()
-        if self._venture(now, self._delete_pinned, self._delete_actions):
+        if self._try_speculatively(now, self._delete_pinned, self._delete_actions):
             return True
-        return any(map(self._draw_anew, recurrences(now))) or any(map(self._try, exchanges(now, self._scenario)))
+        return any(map(self._try_resampled, recurrences(now))) or any(map(self._try, exchanges(now, self._scenario)))
 
     def _reorder(self) -> None:
-        """One action less and another one earlier or later, where few are left: each call behind the fault that it waits for, say."""
+        """In a short schedule, try to delete one action while moving another."""
         if 2 < len(self._now.actions) <= READABLE:
             any(map(self._try, reorderings(self._now)))
 
     def _damaged_from_end(self) -> Schedule:
-        """The schedule with places of damage counted from the end of the files, so that less may be written before."""
+        """Return the schedule with corruption offsets counted from the end of each file, so that earlier writes can be deleted."""
         actions = list(self._now.actions)
         if not any(isinstance(action, Inject) and isinstance(action.fault, Scar) for action in actions):
             return self._now
@@ -504,12 +509,12 @@ class Shrinker(Trials):
     def _readable(self) -> bool:
         return len(self._now.actions) <= READABLE and not self._noisy
 
-    def _draw_anew(self, drawn: Schedule) -> bool:
-        """Keep what was drawn if it fails and becomes smaller than what there is."""
-        return self._venture(drawn, self._keep_named, self._tidy, self._delete_pinned, self._delete_actions)
+    def _try_resampled(self, drawn: Schedule) -> bool:
+        """Run and reduce a resampled schedule.  Keep the result and return True if it fails and is smaller."""
+        return self._try_speculatively(drawn, self._keep_named, self._delete_idle, self._delete_pinned, self._delete_actions)
 
     def _clues(self) -> Clues:
-        """What the best record tells."""
+        """Collect the clues for resampling from the current failing run."""
         struck = ((place, action, self._strike(place)) for place, action in enumerate(self._now.actions))
         blows = tuple(
             Blow(action, strike.hosts[0], self._crossed_before(place), _lost_nothing(strike))
@@ -528,23 +533,23 @@ class Shrinker(Trials):
     def _delete_actions(self) -> None:
         self._delete(self._now.actions, lambda kept: self._now.replace(actions=kept))
 
-    def _tell_noise(self) -> None:
-        """Say what noise did without it: by other moments to strike, by faults with names, and only then one decision at a time."""
-        if self._noisy and not self._name_noise():
+    def _denoise(self) -> None:
+        """Replace the noise with other timings or explicit faults, or else with individual noise decisions."""
+        if self._noisy and not self._replace_noise():
             self._noise_to_overrides()
 
-    def _slow_a_part(self) -> None:
-        """Say what noise did by one slow disk or link: the cheapest way to a quiet schedule, though it adds an action."""
+    def _try_slow_component(self) -> None:
+        """Try to replace the noise with one fault, such as a slow disk or link.  This is cheap, although it adds an action."""
         any(map(self._try, slow_parts(self._now, self._scenario)))
 
-    def _name_noise(self) -> bool:
-        """Say what noise did by other moments to strike, or by faults with names; True if that is possible."""
+    def _replace_noise(self) -> bool:
+        """Try to replace the noise with one fault or with other timings.  Return True on success."""
         now = self._now
         forms = (slow_parts(now, self._scenario), other_times(now), (other_moments(now, number) for number in range(MOMENTS)))
         return any(self._try(form) for several in forms for form in several)
 
     def _anchor(self) -> None:
-        """Let faults wait for boundaries, where that frees the run from noise or from some other action."""
+        """Tie timed faults to boundaries, if that removes the noise or another action."""
         for place in range(len(self._now.actions)):
             action = self._now.actions[place] if place < len(self._now.actions) else None
             if isinstance(action, Inject) and action.boundary is None and hasattr(action.fault, "target"):
@@ -559,18 +564,15 @@ class Shrinker(Trials):
             for crossing in crossings:
                 for ordinal in dict.fromkeys((1, self._ordinal(place, crossing, early))) if self._noisy else (1,):
                     there = self._with(place, Inject(early, fault, Boundary(host, crossing.event, ordinal)))
-                    if self._try(there.replace(noise=Noise(), overrides=())) if self._noisy else self._drops_one(there, place):
+                    if self._try(there.replace(noise=Noise(), overrides=())) if self._noisy else self._try_deleting_another(there, place):
                         return
-        if isinstance(action.fault, Kill | PowerLoss) and not self._noisy:  # what is being synced then was no boundary before the strike
+        if isinstance(action.fault, Kill | PowerLoss) and not self._noisy:  # traces do not list the points with unsynced data
             for ordinal in range(1, CROSSED + 1):
-                if self._drops_one(self._with(place, Inject(early, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))), place):
+                if self._try_deleting_another(self._with(place, Inject(early, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))), place):
                     return
 
-    def _strike_earlier(self) -> None:
-        """Let faults strike at the earliest of the last boundaries before their strike: what came in between did not matter.
-
-        What is left to happen is then what must, so that more can be deleted.
-        """
+    def _inject_earlier(self) -> None:
+        """Move each fault to the earliest of its recent boundaries at which the run still fails, and then delete actions."""
         for place in range(len(self._now.actions)):
             action = self._now.actions[place] if place < len(self._now.actions) else None
             strike = self._strike(place)
@@ -580,11 +582,11 @@ class Shrinker(Trials):
                 if crossing.event == action.boundary.event:
                     break
                 there = Inject(action.at, action.fault, msgspec.structs.replace(action.boundary, event=crossing.event, ordinal=1))
-                if action.boundary.host in (crossing.role, *strike.hosts) and self._venture(self._with(place, there), self._delete_actions):
+                if action.boundary.host in (crossing.role, *strike.hosts) and self._try_speculatively(self._with(place, there), self._delete_actions):
                     break
 
-    def _release(self) -> None:
-        """Let faults strike at plain times after all, where some other action can go with the boundary."""
+    def _unanchor(self) -> None:
+        """Replace a fault's boundary with a fixed time, if that allows deleting another action."""
         for place in range(len(self._now.actions)):
             action = self._now.actions[place] if place < len(self._now.actions) else None
             strike = self._strike(place)
@@ -594,14 +596,14 @@ class Shrinker(Trials):
                     fault = msgspec.structs.replace(fault, target=strike.hosts[0])
                 plain = Inject(strike.time, fault)
                 freed = tuple(sorted((*self._now.actions[:place], plain, *self._now.actions[place + 1 :]), key=time_of))
-                self._drops_one(self._now.replace(actions=freed), freed.index(plain))
+                self._try_deleting_another(self._now.replace(actions=freed), freed.index(plain))
 
     def _strike(self, place: int) -> Strike | None:
-        """What an action did, if it struck somebody."""
+        """Return the injection of the action at index `place`, or None if it hit no host."""
         return next((s for s in self._kept.strikes if s.action == place and s.struck and s.hosts), None)
 
     def _crossed_before(self, place: int) -> tuple[Crossing, ...]:
-        """The boundaries that the struck host crossed last before this strike, latest first."""
+        """Return the last injection points that the target of action `place` reached before the fault, latest first."""
         strike = self._strike(place)
         if strike is None:
             return ()
@@ -612,7 +614,7 @@ class Shrinker(Trials):
         return tuple(found.values())
 
     def _crossed(self) -> list[tuple[TraceEvent, Crossing]]:
-        """All boundaries that hosts cross in the run of the best schedule."""
+        """Return all hits on injection points in the current schedule's run.  Cost: one traced run per schedule."""
         if self._traced is None or self._traced[0] != self._now:
             self._spend()
             trace = run(self._now, self._scenario, trace=True).trace or ()
@@ -621,15 +623,15 @@ class Shrinker(Trials):
         return self._traced[1]
 
     def _ordinal(self, place: int, crossing: Crossing, since: float) -> int:
-        """How many boundaries of this kind the struck host had crossed since then when the fault struck."""
+        """Count the target's hits on `crossing` between the time `since` and the fault at index `place`.  Return at least 1."""
         strike = self._strike(place)
         assert strike is not None
         assert self._traced is not None
         alike = (event for event, other in self._traced[1] if event.host == strike.hosts[0] and other.event == crossing.event)
         return max(sum(event.time >= since and event.index < strike.index for event in alike), 1)
 
-    def _drops_one(self, candidate: Schedule, place: int) -> bool:
-        """Accept the candidate if some other action can go with it."""
+    def _try_deleting_another(self, candidate: Schedule, place: int) -> bool:
+        """Try the candidate without each action other than `place`.  Return True if one of these is kept."""
         actions = candidate.actions
         for other in range(len(actions) - 1):
             gone = other if other < place else other + 1
@@ -638,22 +640,22 @@ class Shrinker(Trials):
         return False
 
     def _noise_to_overrides(self) -> None:
-        """Say what the noise did, one decision at a time, and switch the noise off."""
+        """Convert random noise to individual decisions, and then delete or replace as many of them as possible."""
         if not self._now.noise:
             self._delete_overrides()
-            self._delete_lives()
-            self._name_decisions()
+            self._delete_crashes()
+            self._replace_decisions()
             return
         self._spend()
         kept = run(self._now, self._scenario, keep_noise=True).noise
         self._each()
-        self._venture(self._now.replace(noise=Noise(), overrides=kept), self._delete_overrides, self._delete_lives, self._name_decisions)
+        self._try_speculatively(self._now.replace(noise=Noise(), overrides=kept), self._delete_overrides, self._delete_crashes, self._replace_decisions)
 
     def _delete_overrides(self) -> None:
         self._delete(self._now.overrides, lambda kept: self._now.replace(overrides=kept))
 
-    def _name_decisions(self) -> None:
-        """Say what single decisions of noise did by faults with names, where few of them are left."""
+    def _replace_decisions(self) -> None:
+        """Try to replace each noise decision with an explicit fault, if few decisions are left."""
         if len(self._now.overrides) > SEVERAL:
             return
         for decision in reversed(self._now.overrides):
@@ -663,15 +665,15 @@ class Shrinker(Trials):
                 if self._try(self._now.replace(overrides=others, actions=actions)):
                     break
 
-    def _delete_lives(self) -> None:
-        """Drop stops of hosts to which noise did something later on."""
+    def _delete_crashes(self) -> None:
+        """Try to delete each crash, and renumber the incarnations in later noise decisions to match."""
         for place in reversed(range(len(self._now.actions))):
             strike = self._strike(place)
             if strike is not None and self._now.overrides:
                 self._try(without_life(self._now, place, self._kept.strikes))
 
-    def _strike_in_lulls(self) -> None:
-        """Without noise the moment for a fault is another: it may lie between two things that its host does, where there is no boundary."""
+    def _inject_between_events(self) -> None:
+        """Remove the noise, and try each fault in the gaps between its target's events, where no boundary exists."""
         if not self._noisy or len(self._now.actions) > SEVERAL:
             return
         actions = self._now.actions
@@ -692,7 +694,7 @@ class Shrinker(Trials):
                     return
 
     def _simplify(self) -> None:
-        """Simpler settings, then each action as simple as it can be."""
+        """Simplify the settings, each action, the clients and the unique values."""
         self._try(self._now.replace(calm_at=0.0))
         for name, values in self._scenario.settings.items():
             self._try(self._now.replace(settings={**self._now.settings, name: values[0]}))
@@ -709,7 +711,7 @@ class Shrinker(Trials):
         return self._now.replace(actions=tuple(actions))
 
     def _merge_clients(self) -> None:
-        """Fewer clients: rename the last in use to the first."""
+        """Rename clients to the first names, and then try to merge each into the first client."""
         names = self._scenario.client_names()
         used = sorted({a.client for a in self._now.actions if isinstance(a, Call)}, key=names.index)
         for target, name in zip(names, used, strict=False):
@@ -725,7 +727,7 @@ class Shrinker(Trials):
         self._try(self._now.replace(actions=renamed))
 
     def _retime(self) -> None:
-        """Earlier and rounder times."""
+        """Try to make the times of the actions earlier and rounder."""
         actions = self._now.actions
         if not actions:
             return
@@ -733,7 +735,7 @@ class Shrinker(Trials):
             even = tuple(moved(a, round(step * (place + 1), 3)) for place, a in enumerate(actions))
             if even == actions or self._try(self._now.replace(actions=even)):
                 return
-        for start in (0.0, 1.0):  # in one go, since a time in between may have more digits, which is no improvement
+        for start in (0.0, 1.0):  # one jump, because intermediate times may have more digits and be rejected
             earlier = tuple(moved(a, round(a.at - actions[0].at + start, 4)) for a in actions)
             if start < actions[0].at and self._try(self._now.replace(actions=earlier)):
                 break
@@ -769,10 +771,10 @@ class Shrinker(Trials):
 
 
 def _lost_nothing(strike: Strike) -> bool:
-    """Whether a fault took nothing from a disk."""
+    """Return True unless the fault was a power loss that found unsynced data."""
     return "units not yet synced" not in strike.detail or " of 0 units" in strike.detail
 
 
 def shrink(scenario: type[Scenario], record: Record, *, budget: int | None = None) -> Shrunk:
-    """Shrink a failing record; see the module docstring."""
+    """Shrink a failing run in at most `budget` runs (default: `BUDGET`), and return the result."""
     return Shrinker(scenario, record, budget=budget).shrink()

@@ -1,4 +1,4 @@
-"""Simpler and other forms of schedules: what the shrinker tries.  All of it is pure; whether a form still fails is for a run to say."""
+"""Pure functions that return simpler or equivalent forms of schedules, actions and faults for the shrinker to try."""
 
 from __future__ import annotations
 
@@ -22,14 +22,13 @@ __all__ = [
 ]  # fmt: skip
 
 SHORTEST_LULL = 0.0002
-"""Seconds; what lies between is as good as at once."""
+"""The shortest gap between two events in which a fault is tried, in seconds."""
 
 
 def variant(schedule: Schedule, number: int, scenario: type[Scenario]) -> Schedule:
-    """The same actions under another seed, which moves what programs draw themselves (time-outs); some with other settings or
-    durations, too.
+    """Return the schedule with the seed `number`, and for some numbers with other settings or fault durations.
 
-    Where a run depends on noise, it seldom depends on *that* noise: it needed some luck, and a quiet run may have it as well.
+    A failure that depends on noise usually needs only some lucky timing, which another seed may provide without noise.
     """
     random = Random(number)
     if number % 3 == 1:
@@ -42,7 +41,7 @@ def variant(schedule: Schedule, number: int, scenario: type[Scenario]) -> Schedu
 
 
 def pinned(action: Action, strike: Strike | None) -> Action:
-    """A fault that waits for a boundary, armed only when it struck; `any` host becomes the one that it struck."""
+    """Return a boundary fault armed at the time when it fired, with the target `any` resolved.  Return other actions unchanged."""
     if not isinstance(action, Inject) or action.boundary is None or strike is None:
         return action
     fault, boundary = action.fault, msgspec.structs.replace(action.boundary, ordinal=1)
@@ -53,12 +52,12 @@ def pinned(action: Action, strike: Strike | None) -> Action:
 
 
 def simpler_actions(action: Action) -> Iterator[Action]:
-    """Simpler forms of one action, the simplest first."""
+    """Yield simpler forms of one action, the simplest first."""
     if isinstance(action, Call):
         return
     boundary = action.boundary
     if boundary is not None:
-        if getattr(action.fault, "target", None) != ANY:  # who is struck then is the one at the boundary
+        if getattr(action.fault, "target", None) != ANY:  # the target "any" needs its boundary
             yield Inject(action.at, action.fault)
         if boundary.phase:
             yield Inject(action.at, action.fault, msgspec.structs.replace(boundary, phase=""))
@@ -69,7 +68,7 @@ def simpler_actions(action: Action) -> Iterator[Action]:
 
 
 def renumbered(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
-    """What must be unique counted from 1, in the order of the calls."""
+    """Return the schedule with its `unique` arguments renumbered from 1 in call order."""
     numbers = count(1)
     specs = scenario.operations()
     actions = tuple(_with_unique(action, specs, lambda _: next(numbers)) for action in schedule.actions)
@@ -77,35 +76,35 @@ def renumbered(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
 
 
 def without_life(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
-    """The schedule without the stop at this place, and what noise does to later lives of its host told of the lives before them.
+    """Return the schedule without the crash at index `place`, with the incarnations in later noise decisions renumbered.
 
-    The same schedule if the action there stopped no host.
+    Return the schedule unchanged if that action did not crash a host.
     """
-    stops = {strike.action: strike for strike in strikes if strike.struck and strike.hosts and _stops(schedule.actions[strike.action])}
+    stops = {strike.action: strike for strike in strikes if strike.struck and strike.hosts and _is_crash(schedule.actions[strike.action])}
     if place not in stops:
         return schedule
     host = stops[place].hosts[0]
     ended = sum(host in strike.hosts and strike.index <= stops[place].index for strike in stops.values())
 
-    def told(noise: Override) -> Override:
+    def renumber(noise: Override) -> Override:
         if isinstance(noise, DiskNoise):
-            return noise  # which is counted over all lives
-        whose = noise.sender if isinstance(noise, MessageNoise) else noise.host
-        return msgspec.structs.replace(noise, incarnation=noise.incarnation - (whose == host and noise.incarnation > ended))
+            return noise  # disk operations are counted across incarnations
+        owner = noise.sender if isinstance(noise, MessageNoise) else noise.host
+        return msgspec.structs.replace(noise, incarnation=noise.incarnation - (owner == host and noise.incarnation > ended))
 
     actions = schedule.actions[:place] + schedule.actions[place + 1 :]
-    return schedule.replace(actions=actions, overrides=tuple(map(told, schedule.overrides)))
+    return schedule.replace(actions=actions, overrides=tuple(map(renumber, schedule.overrides)))
 
 
-def _stops(action: Action) -> bool:
-    """True if this action ends the life of a host."""
+def _is_crash(action: Action) -> bool:
+    """Return True if the action is a kill or a power loss."""
     return isinstance(action, Inject) and isinstance(action.fault, Kill | PowerLoss)
 
 
 def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tuple[Action, ...]:
-    """What must be unique and is not, in a schedule that was pieced together, gets numbers that no call has.
+    """Return the actions with each repeated `unique` argument replaced by an unused number.
 
-    Else a duplicate could be of the shrinker's own making.
+    Otherwise a schedule that the shrinker pieced together could cause a duplicate by itself.
     """
     values = [value for action in actions if isinstance(action, Call) for value in action.arguments.values()]
     unused = count(1 + max((value for value in values if isinstance(value, int)), default=0))
@@ -121,7 +120,7 @@ def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tupl
 
 
 def _with_unique(action: Action, specs: Mapping[str, OperationSpec], change: Callable[[Value], Value]) -> Action:
-    """The action with what must be unique in it changed."""
+    """Return the action with `change` applied to each of its `unique` arguments."""
     if not isinstance(action, Call):
         return action
     described = specs[action.operation].arguments
@@ -130,7 +129,7 @@ def _with_unique(action: Action, specs: Mapping[str, OperationSpec], change: Cal
 
 
 def stretched(action: Action, factor: float) -> Action:
-    """A fault that lasts longer or shorter; calls as they are."""
+    """Return a fault with its duration multiplied by `factor`.  Return a call unchanged."""
     if isinstance(action, Call):
         return action
     duration = round(action.fault.duration * factor, 4)
@@ -138,23 +137,23 @@ def stretched(action: Action, factor: float) -> Action:
 
 
 def moved(action: Action, at: float) -> Action:
-    """The same action at another time (virtual seconds)."""
+    """Return a copy of the action at the virtual time `at`."""
     return msgspec.structs.replace(action, at=at)
 
 
 def lulls(trace: Sequence[TraceEvent], host: str, since: float) -> Iterator[float]:
-    """Moments in the middle between two things that happen to a host."""
+    """Yield the midpoints between consecutive events of a host, from the time `since` on."""
     times = sorted({event.time for event in trace if event.host == host and event.time >= since})
     return (round((time + later) / 2, 4) for time, later in pairwise(times) if later - time > SHORTEST_LULL)
 
 
 def time_of(action: Action) -> float:
-    """When an action happens, or is armed."""
+    """Return the time at which an action happens or is armed."""
     return action.at
 
 
 def simpler_faults(fault: Fault) -> Iterator[Fault]:
-    """Simpler forms of a fault: a gentler kind, plainer parameters, a shorter duration."""
+    """Yield simpler forms of a fault: a milder kind, simpler parameters, or a shorter duration."""
     if isinstance(fault, PowerLoss):
         yield Kill(target=fault.target, duration=fault.duration)
         if fault.keep != "none":
@@ -168,7 +167,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
     if isinstance(fault, Duplicate | Reorder | PartialBroadcast) and fault.seconds:
         yield msgspec.structs.replace(fault, seconds=0.0)
     if isinstance(fault, Loss | Duplicate | Reorder | PartialBroadcast) and fault.rate != 1.0:
-        yield msgspec.structs.replace(fault, rate=1.0)  # no luck in it
+        yield msgspec.structs.replace(fault, rate=1.0)  # removes the randomness
     for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
         if duration < fault.duration or (duration == 0.0 and fault.duration):
             yield msgspec.structs.replace(fault, duration=duration)

@@ -1,11 +1,8 @@
-"""One thing for another: steps that get on only together.
+"""Shrinking candidates that make two changes at once, because neither keeps the failure alone.
 
-- **One action less, and another one with other details.**  What several calls add up to, such as a file that is full, fewer calls may do
-  with larger arguments.  And where one call less makes a file shorter, the bit that rots in it is another.
-- **A fault that strikes once more**, which may do what took many calls: what is in a log once a host was restarted, say.
-- **One action less, and another one earlier or later.**  A fault that only makes a call wait is not needed where the call comes later.
-
-All of it is pure; whether a candidate fails is for a run to say.
+- Delete one action and change the details of another.  For example, fewer calls with larger arguments may still fill a file.
+- Repeat a fault.  For example, an extra restart may write log entries that otherwise take many calls.
+- Delete one action and move another.  For example, a fault that only delays a call is not needed if the call comes later.
 """
 
 from __future__ import annotations
@@ -27,17 +24,17 @@ from .simplify import moved
 __all__ = ["exchanges", "recurrences", "redrawn", "reorderings"]
 
 APART = 0.1
-"""Virtual seconds between two actions in another order."""
+"""The gap between two actions of a reordered schedule, in virtual seconds."""
 
 DRAWS = 6
-"""How many times other details are drawn for each action."""
+"""The number of times that each action's details are redrawn."""
 
 SHORT, GAPS = 0.1, (0.5, 1.0)
-"""For how long a fault strikes that is to strike once more, and how much later it does; in seconds."""
+"""The duration of the first copy of a repeated fault, and the possible delays of the second copy, in seconds."""
 
 
 def exchanges(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule]:
-    """The schedules with an action less and another one that has other details."""
+    """Yield schedules in which one action is deleted and another has new details."""
     actions = schedule.actions
     for number in range(DRAWS):
         for place in reversed(range(len(actions))):
@@ -51,7 +48,7 @@ def exchanges(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule
 
 
 def recurrences(schedule: Schedule) -> Iterator[Schedule]:
-    """The schedules in which a fault strikes twice, at first for a short while."""
+    """Yield schedules in which one fault is preceded by a short copy of itself."""
     actions = schedule.actions
     for place, action in enumerate(actions):
         if isinstance(action, Inject):
@@ -62,20 +59,23 @@ def recurrences(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def reorderings(schedule: Schedule) -> Iterator[Schedule]:
-    """The schedules with an action less and another one elsewhere in the order, all as far apart."""
+    """Yield evenly spaced schedules in which one action is deleted and another changes its position."""
     actions = schedule.actions
     for gone in range(len(actions)):
         rest = actions[:gone] + actions[gone + 1 :]
         for place, action in enumerate(rest):
             others = rest[:place] + rest[place + 1 :]
             for to in range(len(rest)):
-                if to not in (place, place - 1):  # to swap two neighbours is one thing, whichever of them is moved
+                if to not in (place, place - 1):  # swapping two neighbours needs only one of the two moves
                     order = (*others[:to], action, *others[to:])
                     yield schedule.replace(actions=tuple(moved(one, round(APART * number, DIGITS)) for number, one in enumerate(order, 1)))
 
 
 def redrawn(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:
-    """The action with other details: who does it or is struck, when, and for how long stay as they are."""
+    """Return the action with new arguments or fault parameters.  Its time, client, target and duration stay the same.
+
+    With `largest`, each argument of a call takes the last of its listed values instead of a random one.
+    """
     if isinstance(action, Call):
         described = scenario.operations()[action.operation].arguments
         free = {name: description for name, description in described.items() if description is not unique}
@@ -95,5 +95,5 @@ def redrawn(action: Action, schedule: Schedule, scenario: type[Scenario], random
 
 
 def _last(description: object, value: Value) -> Value:
-    """The last of the values that may be drawn, which is mostly the largest; the value itself if they are drawn otherwise."""
+    """Return the last of the listed values, which is usually the largest.  Return `value` if the argument is drawn from a strategy."""
     return description[-1] if isinstance(description, Sequence) and not isinstance(description, str) and description else value
