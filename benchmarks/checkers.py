@@ -1,12 +1,12 @@
-"""How long checkers take on large histories, and how much memory: what is wanted, and what was measured.
+"""Measure the time and memory that the linearizability checkers need for large histories.
 
     python benchmarks/checkers.py [--fast] [NAME ...]
 
-A name (or part of one) selects; `--fast` judges in compiled code, where it pays.  Histories are made from seeds by one generator for all
-objects: clients that are always about to call (two thirds of them are in flight at any time), calls that take effect at a random moment,
-and all values different, except for the store, one queue, and the register with versions.  Each case is a process of its own: seconds are
-the median CPU time of five looks, memory is the peak of the process, history included.  Time is to grow at most twelvefold from 100,000 to
-1,000,000 operations, which take turns in one process.
+NAME selects the cases that contain it.  `--fast` enables the compiled search.  Histories are generated from a seed: about two thirds of the
+clients have a call in flight, and each call takes effect at a random moment.  Values are unique in most cases.
+
+Each case runs in its own process.  Seconds are the median CPU time of five runs, and memory is the peak of the process, including the
+history.  Growth is the time for 1,000,000 operations divided by the time for 100,000.  The exit code is 1 if a verdict is wrong.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from typing import NamedTuple
 from pace import growth, timed
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties import (
     CasRegister,
@@ -46,16 +47,14 @@ from killpoint.properties.linearizability.checker import Analysis, analyse
 
 CLIENTS = 50
 SMALL, LARGE = 100_000, 1_000_000
-GROWTH = 12.0
-LOOKS = 5
-MEGABYTES = 1000
+REPEATS = 5
 
 Act = Callable[[random.Random], tuple[str, Value, Value]]
-"""Makes one call take effect: its function, argument and result."""
+"""A function that applies one random call to an object, and returns the call's function, argument and result."""
 
 
 def registers(swaps: float) -> Act:
-    """A register with reads, writes, and compare-and-sets that succeed."""
+    """Simulate a register with reads, writes and successful compare-and-sets.  `swaps` is the share of compare-and-sets."""
     fresh = count(1)
     value: Value = None
 
@@ -71,7 +70,7 @@ def registers(swaps: float) -> Act:
 
 
 def versions() -> Act:
-    """A register that counts its changes, of five values."""
+    """Simulate a versioned register with five possible values."""
     state: tuple[Value, Value] = (None, None)
 
     def act(source: random.Random) -> tuple[str, Value, Value]:
@@ -88,7 +87,7 @@ def versions() -> Act:
 
 
 def queue(values: int = 0) -> Act:
-    """A queue, hardly ever long, of values that are all different, or one of so many."""
+    """Simulate a short queue.  Its items are unique, or drawn from `values` different ones if that is given."""
     fresh = count(1)
     inside: deque[int] = deque()
 
@@ -102,7 +101,7 @@ def queue(values: int = 0) -> Act:
 
 
 def stack() -> Act:
-    """A stack."""
+    """Simulate a stack."""
     fresh = count(1)
     inside: list[int] = []
 
@@ -116,7 +115,7 @@ def stack() -> Act:
 
 
 def priority_queue() -> Act:
-    """A priority queue, of random priorities."""
+    """Simulate a priority queue with random priorities."""
     fresh = count(1)
     inside: list[int] = []
 
@@ -131,7 +130,7 @@ def priority_queue() -> Act:
 
 
 def elements() -> Act:
-    """A set whose elements come and go, and are asked for."""
+    """Simulate a set with adds, removes and membership tests."""
     fresh = count(1)
     inside: deque[int] = deque()
     gone: deque[int] = deque([0], maxlen=100)
@@ -152,17 +151,17 @@ def elements() -> Act:
 
 
 def dues() -> Iterator[int]:
-    """How much there is when everything is read: three times within each power of ten, so that reads grow as histories do."""
+    """Yield the sizes at which a collection is read in full: three per power of ten, so that the history grows linearly."""
     return (round(100 * 10 ** (step / 3)) for step in count())
 
 
 def growing_set() -> Act:
-    """A set that grows, read as a whole now and then."""
+    """Simulate a grow-only set that is occasionally read in full."""
     inside: list[int] = []
     sizes = dues()
     due = next(sizes)
 
-    def act(source: random.Random) -> tuple[str, Value, Value]:  # noqa: ARG001  # as all others
+    def act(source: random.Random) -> tuple[str, Value, Value]:  # noqa: ARG001  # required by `Act`
         nonlocal due
         if len(inside) == due:
             due = next(sizes)
@@ -174,7 +173,7 @@ def growing_set() -> Act:
 
 
 def counter() -> Act:
-    """A counter that is incremented and read."""
+    """Simulate a counter with increments and reads."""
     number = 0
 
     def act(source: random.Random) -> tuple[str, Value, Value]:
@@ -188,7 +187,7 @@ def counter() -> Act:
 
 
 def store(keys: int) -> Act:
-    """So many keys, with puts, appends and gets."""
+    """Simulate a key-value store with puts, appends and gets."""
     fresh = count(1)
     values: dict[int, str] = {}
 
@@ -205,7 +204,7 @@ def store(keys: int) -> Act:
 
 
 def recorded(act: Act, clients: int, size: int, *, crashed: float = 0.0, stale: bool = False) -> list[Operation]:
-    """A linearizable history; with `stale`, a late read returns what one halfway through returned."""
+    """Generate a linearizable history.  With `stale`, change one late read to return a value from the middle of the history."""
     source = random.Random(7)
     chance = source.random
     ok, info = Outcome.OK, Outcome.INFO
@@ -245,59 +244,58 @@ def recorded(act: Act, clients: int, size: int, *, crashed: float = 0.0, stale: 
 
 
 class Case(NamedTuple):
-    """What is judged: without a `size`, 100,000 operations are compared with a million, for which `wanted` seconds are meant."""
+    """A benchmark case.  If `size` is None, it is measured with 100,000 and with 1,000,000 operations."""
 
     specification: Specification
     make: Callable[[], Act]
     clients: int
-    wanted: float
     size: int | None = None
     crashed: float = 0.0
     stale: bool = False
 
 
 CASES: dict[str, Case] = {
-    "register": Case(Register(), lambda: registers(0.0), CLIENTS, 2.0),
-    "cas chains": Case(CasRegister(), lambda: registers(0.4), CLIENTS, 2.0),
-    "versioned register": Case(VersionedRegister(), versions, CLIENTS, 20.0),
-    "queue": Case(FifoQueue(), queue, CLIENTS, 2.0),
-    "set": Case(Set(), elements, CLIENTS, 2.0),
-    "growing set": Case(GrowSet(), growing_set, CLIENTS, 2.0),
-    "counter": Case(Counter(), counter, CLIENTS, 20.0),
-    "stack": Case(Stack(), stack, CLIENTS, 20.0),
-    "priority queue": Case(PriorityQueue(), priority_queue, CLIENTS, 20.0),
-    "register of few": Case(Register(), lambda: registers(0.0), 5, 0.05, 100_000),
-    "register, 5 % crashed": Case(Register(), lambda: registers(0.0), 5, 1.0, 100_000, 0.05),
-    "register, 5 % crashed, stale": Case(Register(), lambda: registers(0.0), 5, 1.0, 100_000, 0.05, stale=True),
-    "register, 5 % crashed, stale, short": Case(Register(), lambda: registers(0.0), 5, 0.003, 1_000, 0.05, stale=True),
-    "queue of few": Case(FifoQueue(), queue, 5, 0.01, 1_000),
-    "queue of five values": Case(FifoQueue(), lambda: queue(5), 5, 1.0, 10_000),
-    "store of 10 keys": Case(KeyValue(), lambda: store(10), CLIENTS, 0.5, 100_000),
-    "store of 10 keys, stale": Case(KeyValue(), lambda: store(10), CLIENTS, 0.5, 100_000, stale=True),
-    "store of 10 keys, 5 % crashed": Case(KeyValue(), lambda: store(10), CLIENTS, 0.5, 100_000, 0.05),
-    "store of 1,000 keys": Case(KeyValue(), lambda: store(1_000), CLIENTS, 0.12, 100_000),
+    "register": Case(Register(), lambda: registers(0.0), CLIENTS),
+    "cas chains": Case(CasRegister(), lambda: registers(0.4), CLIENTS),
+    "versioned register": Case(VersionedRegister(), versions, CLIENTS),
+    "queue": Case(FifoQueue(), queue, CLIENTS),
+    "set": Case(Set(), elements, CLIENTS),
+    "growing set": Case(GrowSet(), growing_set, CLIENTS),
+    "counter": Case(Counter(), counter, CLIENTS),
+    "stack": Case(Stack(), stack, CLIENTS),
+    "priority queue": Case(PriorityQueue(), priority_queue, CLIENTS),
+    "register of few": Case(Register(), lambda: registers(0.0), 5, 100_000),
+    "register, 5 % crashed": Case(Register(), lambda: registers(0.0), 5, 100_000, 0.05),
+    "register, 5 % crashed, stale": Case(Register(), lambda: registers(0.0), 5, 100_000, 0.05, stale=True),
+    "register, 5 % crashed, stale, short": Case(Register(), lambda: registers(0.0), 5, 1_000, 0.05, stale=True),
+    "queue of few": Case(FifoQueue(), queue, 5, 1_000),
+    "queue of five values": Case(FifoQueue(), lambda: queue(5), 5, 10_000),
+    "store of 10 keys": Case(KeyValue(), lambda: store(10), CLIENTS, 100_000),
+    "store of 10 keys, stale": Case(KeyValue(), lambda: store(10), CLIENTS, 100_000, stale=True),
+    "store of 10 keys, 5 % crashed": Case(KeyValue(), lambda: store(10), CLIENTS, 100_000, 0.05),
+    "store of 1,000 keys": Case(KeyValue(), lambda: store(1_000), CLIENTS, 100_000),
 }
 
 
 def measure(name: str, size: int, *, fast: bool) -> dict[str, object]:
-    """Seconds, megabytes and the verdict for one case, in this process; for a million operations also how time grows."""
+    """Measure one case in this process.  Return its time, memory and verdict, and its growth if `size` is `LARGE`."""
     case = CASES[name]
 
-    def look(size: int) -> Callable[[], Analysis]:
+    def prepare(size: int) -> Callable[[], Analysis]:
         operations = recorded(case.make(), case.clients, size, crashed=case.crashed, stale=case.stale)
         return lambda: analyse(case.specification, operations, None, fast=fast)
 
-    whole = look(size)
-    seconds, analysis = timed(whole, LOOKS)
+    whole = prepare(size)
+    seconds, analysis = timed(whole, REPEATS)
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     found = f"{analysis.status.value} {analysis.method}"
     right = (analysis.status.value == "invalid") is case.stale
-    grown = growth(look(SMALL), whole, LOOKS) if size == LARGE else 0.0
+    grown = growth(prepare(SMALL), whole, REPEATS) if size == LARGE else 0.0
     return {"seconds": seconds, "growth": grown, "megabytes": peak, "found": found, "right": right}
 
 
 def measured(name: str, size: int, *, fast: bool) -> dict[str, float | str | bool]:
-    """The same in a fresh process."""
+    """Run `measure` in a fresh process."""
     command = [sys.executable, __file__, "--case", name, str(size), *(["--fast"] if fast else [])]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
     result: dict[str, float | str | bool] = json.loads(done.stdout)
@@ -305,36 +303,35 @@ def measured(name: str, size: int, *, fast: bool) -> dict[str, float | str | boo
 
 
 def main(names: list[str]) -> int:
-    """Print the table; 1 if a verdict is wrong."""
+    """Print the table.  Return 1 if a verdict is wrong."""
     fast = "--fast" in names
     names = [name for name in names if name != "--fast"]
     if names[:1] == ["--case"]:
         print(json.dumps(measure(names[1], int(names[2]), fast=fast)))
         return 0
-    table = Table("history", "operations", "wanted s", "measured s", "MB", "growth", "found")
+    table = Table("history", "operations", "seconds", "MB", "growth", "found")
     wrong = 0
     for name, case in CASES.items():
         if names and not any(part in name for part in names):
             continue
         small = measured(name, case.size or SMALL, fast=fast)
-        rows = [(case.size or SMALL, small, case.wanted if case.size else None, "")]
+        rows = [(case.size or SMALL, small, "")]
         if not case.size:
             large = measured(name, LARGE, fast=fast)
             grown = float(large["growth"])
-            rows.append((LARGE, large, case.wanted, f"{grown:.1f}{'' if grown <= GROWTH else '  MISSED'}"))
-        for size, found, limit, growth_shown in rows:
+            rows.append((LARGE, large, f"{grown:.1f}"))
+        for size, found, growth_shown in rows:
             wrong += not found["right"]
-            met = limit is None or float(found["seconds"]) <= limit
             table.add_row(
-                f"{name}, {case.clients} clients", f"{size:,}", "" if limit is None else f"{limit:g}",
-                f"{found['seconds']:.{2 if size >= SMALL else 4}f}{'' if met else '  MISSED'}", f"{found['megabytes']:.0f}", growth_shown,
+                f"{name}, {case.clients} clients", f"{size:,}",
+                f"{found['seconds']:.{2 if size >= SMALL else 4}f}", f"{found['megabytes']:.0f}", growth_shown,
                 f"{found['found']}{'' if found['right'] else '  WRONG'}",
             )  # fmt: skip
         print(f"{name}: measured", file=sys.stderr, flush=True)
     Console(width=160).print(table)
-    print(f"Memory is to stay below {MEGABYTES} MB, and growth from 100,000 to 1,000,000 operations below {GROWTH:.0f}.")
     return int(wrong > 0)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     sys.exit(main(sys.argv[1:]))

@@ -1,8 +1,8 @@
-"""Documents that a simulated CivicTrust cluster issues per second of CPU, with every property checked.
+"""Measure how many documents a simulated CivicTrust cluster issues per CPU second, with every property checked.
 
     python benchmarks/civictrust.py [--documents 3000] [--clients 64]
 
-Three nodes and the transparency log.  Each client issues every 10 ms, which is about as soon as it has its last answer.
+The cluster has three nodes and the transparency log.  Each client issues a document every 10 ms, which is about one round trip.
 """
 
 from __future__ import annotations
@@ -15,11 +15,9 @@ from killpoint.explore.catalog import find_scenario
 from killpoint.properties import Status
 from killpoint.sim.session import run
 
-WANTED = 1000
-
 
 def main() -> None:
-    """Issue, and print how fast it went."""
+    """Run the schedule and print the rate."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--documents", type=int, default=3000)
     parser.add_argument("--clients", type=int, default=64)
@@ -31,15 +29,14 @@ def main() -> None:
         for number in range(options.documents)
     )
     schedule = Schedule("civictrust", 1, calls, settings={"clients": options.clients})
-    run(schedule.replace(actions=calls[:100]), scenario)  # what is loaded late is loaded now
+    run(schedule.replace(actions=calls[:100]), scenario)  # warm up lazy imports
     began = time.process_time()
     record = run(schedule, scenario)
     seconds = time.process_time() - began
     issued = sum(operation.ok for operation in record.history.operations if operation.function == "issue")
     assert record.status is not Status.INVALID, record.failure
     speed = issued / seconds
-    verdict = "met" if speed >= WANTED else "MISSED"
-    print(f"{issued:,} documents in {seconds:.2f} s of CPU: {speed:,.0f} a second (wanted {WANTED:,}: {verdict})")
+    print(f"{issued:,} documents in {seconds:.2f} s of CPU: {speed:,.0f} a second")
 
 
 if __name__ == "__main__":

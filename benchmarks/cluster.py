@@ -1,11 +1,12 @@
-"""Three real CivicTrust processes on loopback with fsync, beside three of etcd: documents per second, and how long a dead leader is missed.
+"""Compare the throughput and failover time of real three-node CivicTrust and etcd clusters, on loopback with fsync.
 
     python benchmarks/cluster.py --etcd PATH/TO/etcd
     python benchmarks/cluster.py --entries 100000
 
-The first compares the two in one run, on the same disk, with the same number of clients, which are Python threads for both, and takes
-turns.  An etcd write is a value of a document's size.  Its timeouts are its defaults, an election after 1 s; CivicTrust's is 0.15 to 0.3 s.
-The second starts a node whose log has so many entries, as late as possible after its last snapshot.
+The first command alternates between the two systems, on the same disk and with the same number of Python client threads.  An etcd write has
+the size of a document.  etcd uses its default election timeout of 1 s, and CivicTrust uses 0.15 to 0.3 s.
+
+The second command measures the startup of a node with that many log entries, killed just before its next snapshot.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ SUBJECT = "lot 7 belongs to Ada, who bought it from Bob for a price that both ha
 
 
 class CivicTrust:
-    """A running cluster."""
+    """A running CivicTrust cluster."""
 
     name = "civictrust"
 
@@ -57,7 +58,7 @@ class CivicTrust:
         self._signer = Signer(operator.name, bytes.fromhex(operator.secret))
 
     def client(self, number: int) -> Callable[[], bool]:
-        """A function that issues a document; False if it did not."""
+        """Return a function that issues one document and returns True on success."""
         connection: Connection | None = None
         names = [*self.cluster.nodes]
         turn, documents = 0, count()
@@ -86,7 +87,7 @@ class CivicTrust:
         return issue
 
     def kill_leader(self) -> None:
-        """SIGKILL."""
+        """Send SIGKILL to the leader."""
         for name, address in self.cluster.nodes.items():
             with Connection(parse_address(address), self.cluster.name) as connection:
                 status = dict(connection.ask(("status",), timeout=2.0))  # type: ignore[call-overload]  # pairs
@@ -99,7 +100,7 @@ class CivicTrust:
 
 @contextmanager
 def running_civictrust(folder: Path) -> Iterator[CivicTrust]:
-    """A cluster until the block ends."""
+    """Run a CivicTrust cluster inside the block."""
     quiet = ["--cluster", str(folder)]
     civictrust(["init", str(folder), "--port", "0"])
     names = [path.parent.name for path in sorted(folder.glob(f"*/{NODE}"))]
@@ -113,7 +114,7 @@ def running_civictrust(folder: Path) -> Iterator[CivicTrust]:
 
 
 class Etcd:
-    """A running cluster; a client's requests go through its JSON gateway."""
+    """A running etcd cluster.  Clients use its JSON gateway."""
 
     name = "etcd"
 
@@ -122,7 +123,7 @@ class Etcd:
         self._ports = ports
 
     def client(self, number: int) -> Callable[[], bool]:
-        """A function that writes a value; False if it did not."""
+        """Return a function that writes one value and returns True on success."""
         turn, values = number, count()
         connection = HTTPConnection("127.0.0.1", self._ports[turn % 3], timeout=2.0)
 
@@ -143,7 +144,7 @@ class Etcd:
         return put
 
     def kill_leader(self) -> None:
-        """SIGKILL."""
+        """Send SIGKILL to the leader."""
         for process, port in zip(self._processes, self._ports, strict=True):
             connection = HTTPConnection("127.0.0.1", port, timeout=2.0)
             connection.request("POST", "/v3/maintenance/status", "{}")
@@ -156,7 +157,7 @@ class Etcd:
 
 @contextmanager
 def running_etcd(program: Path, folder: Path) -> Iterator[Etcd]:
-    """A cluster until the block ends."""
+    """Run an etcd cluster inside the block."""
     sockets = [socket() for _ in range(6)]
     for each in sockets:
         each.bind(("127.0.0.1", 0))
@@ -191,7 +192,7 @@ System = CivicTrust | Etcd
 
 
 def load(system: System, clients: int, seconds: float, during: Callable[[], None] = lambda: None) -> list[float]:
-    """When each request succeeded, in seconds since the beginning, under so many clients for so long."""
+    """Run client threads for `seconds`, and return the time of each successful request in seconds since the start."""
     began = time.monotonic()
     done: list[float] = []
 
@@ -211,12 +212,12 @@ def load(system: System, clients: int, seconds: float, during: Callable[[], None
 
 
 def throughput(system: System, clients: int, seconds: float) -> float:
-    """Successes per second, without the first second."""
+    """Return the successful requests per second, after one second of warm-up."""
     return sum(moment > 1.0 for moment in load(system, clients, seconds + 1.0)) / seconds
 
 
 def failover(system: System) -> float:
-    """Seconds in which nothing succeeded, with four clients that never stop trying, after the leader was killed."""
+    """Kill the leader under the load of four clients, and return the longest gap between two successes in seconds."""
     killed = 0.0
 
     def kill() -> None:
@@ -230,14 +231,14 @@ def failover(system: System) -> float:
 
 
 def until_it_works(system: System) -> None:
-    """Wait for a leader."""
+    """Wait until a request succeeds."""
     request = system.client(0)
     while not request():
         time.sleep(0.05)
 
 
 def compare(etcd: Path, clients: int, seconds: float, rounds: int) -> None:
-    """Print both and their ratio."""
+    """Print the median results of both systems and their ratio."""
     rates: dict[str, list[float]] = {"civictrust": [], "etcd": []}
     gaps: dict[str, list[float]] = {"civictrust": [], "etcd": []}
     for _ in range(rounds):
@@ -247,13 +248,13 @@ def compare(etcd: Path, clients: int, seconds: float, rounds: int) -> None:
                     until_it_works(system)
                     rates[system.name].append(throughput(system, clients, seconds))
                     gaps[system.name].append(failover(system))
-    for what, unit, found in (("documents or values per second", "", rates), ("a dead leader is missed for", " s", gaps)):
+    for what, unit, found in (("documents or values per second", "", rates), ("failover time", " s", gaps)):
         ours, theirs = statistics.median(found["civictrust"]), statistics.median(found["etcd"])
         print(f"{what}: civictrust {ours:,.2f}{unit}, etcd {theirs:,.2f}{unit}, ratio {ours / theirs:.2f}")
 
 
 async def fill(folder: Path, entries: int) -> None:
-    """Write the disk of a node that has issued so many documents and was killed just before its next snapshot."""
+    """Write the disk of a node that has issued `entries` documents and was killed just before its next snapshot."""
     node = read(folder / NODE, Node)
     keys = KeyRing(node.issuers, node.seal)
     disk = FreshDisk(folder / "data")
@@ -271,11 +272,11 @@ async def fill(folder: Path, entries: int) -> None:
     await storage.restore(Snapshot(covered, 1, "benchmark", ("n1",), sessions.rows(), ledger.snapshot()))
     for first in range(0, len(tail), 64):
         await storage.save(Persist(None, covered + 1 + first, tuple(tail[first : first + 64])))
-    disk.finish()  # or the first start would wait for all of it
+    disk.finish()  # otherwise the first start would wait for these writes
 
 
 def start(entries: int) -> None:
-    """Print how long a node with so many entries in its log takes until it answers, and until it issues."""
+    """Print how long a node with `entries` log entries takes to respond, and to issue its first document."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name, "civictrust")
         civictrust(["init", str(folder), "--port", "0", "--nodes", "1"])
@@ -297,20 +298,20 @@ def start(entries: int) -> None:
 
 
 def main() -> None:
-    """Measure what is asked for."""
+    """Run the benchmark that the options select."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--etcd", type=Path, metavar="FILE", help="the program etcd")
+    parser.add_argument("--etcd", type=Path, metavar="FILE", help="the etcd executable")
     parser.add_argument("--clients", type=int, default=32)
     parser.add_argument("--seconds", type=float, default=5.0)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--entries", type=int, help="measure the start of a node with so many entries instead")
+    parser.add_argument("--entries", type=int, help="measure the start of a node with this many log entries instead")
     options = parser.parse_args()
     if options.entries:
         start(options.entries)
     elif options.etcd:
         compare(options.etcd, options.clients, options.seconds, options.rounds)
     else:
-        parser.error("say --etcd FILE or --entries N")
+        parser.error("give --etcd FILE or --entries N")
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-"""How long judging histories by weaker models takes: registers by key, saturated with clients, made from a seed.
+"""Measure the CPU time of the checkers for weaker consistency models.
 
     python benchmarks/consistency.py
 
-Prints seconds of CPU for each model, of a history that is linearizable and of one whose replicas lag behind one log, each client at
-its own distance: sequentially consistent and nothing stronger.  10,000 operations of 10 clients.
+Each model checks two generated histories of keyed registers, with 10,000 operations by 10 clients.  One history is linearizable.  In the
+other, each client reads from a lagging copy of one log, which is only sequentially consistent.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import Any
 
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties.consistency import (
     GUARANTEES,
@@ -43,7 +44,7 @@ MODELS: dict[str, Any] = {
 
 
 def recorded(size: int, clients: int, keys: int, lag: int, seed: int = 1) -> list[Operation]:
-    """A history in which reads see a log as it was up to `lag` writes ago, but never less than the client saw or wrote before."""
+    """Generate a history in which a read may miss the last `lag` writes, but never anything that its client has already seen."""
     source = random.Random(seed)
     log: list[tuple[int, int]] = []
     applied = {f"c{number}": 0 for number in range(clients)}
@@ -99,4 +100,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main()

@@ -1,9 +1,9 @@
-"""Check recorded histories with known verdicts, and print what was found, what was expected and how long it took.
+"""Check recorded histories with known verdicts, and print each verdict, the expected verdict and the CPU time.
 
     python benchmarks/corpora.py FOLDER
 
-FOLDER holds any of `etcd/` (Jepsen logs; verdicts in `expected.tsv`), `kv/` (EDN; `-ok` or `-bad` in the name), `cas-register/`
-(`good/`, `bad/`), `mutex/` (bad) and `multi-register/` (good).  Ends with 1 if a verdict is wrong.
+FOLDER holds any of `etcd/` (Jepsen logs, with verdicts in `expected.tsv`), `kv/` (EDN, with `-ok` or `-bad` in the name), `cas-register/`
+(`good/`, `bad/`), `mutex/` (bad) and `multi-register/` (good).  The exit code is 1 if a verdict is wrong.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from usage import exit_on_help
+
 from killpoint.checking import check
 
 
 def corpus(folder: Path) -> Iterator[tuple[Path, str, str]]:
-    """Each file, its model, and the verdict that is known."""
+    """Yield the path, model and expected verdict of each history."""
     table = folder / "etcd" / "expected.tsv"
     for line in table.read_text().splitlines()[1:] if table.exists() else ():
         name, linearizable = line.split("\t")
@@ -33,7 +35,7 @@ def corpus(folder: Path) -> Iterator[tuple[Path, str, str]]:
 
 
 def main(folder: Path) -> int:
-    """Print the table; 1 if a verdict is wrong."""
+    """Print the table.  Return 1 if a verdict is wrong."""
     wrong = 0
     began = time.process_time()
     for path, model, expected in corpus(folder):
@@ -47,6 +49,7 @@ def main(folder: Path) -> int:
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     sys.exit(main(Path(sys.argv[1])))

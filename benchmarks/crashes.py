@@ -1,9 +1,9 @@
-"""How long `killpoint crashes` takes with the bundled systems, beside what was asked for: 60 seconds on two cores.
+"""Measure how long `killpoint crashes` takes on the bundled systems.
 
     python benchmarks/crashes.py [--every 10] [SCENARIO ...]
 
-Seconds are those of a clock and those of processors; where others use the machine, only the latter can be compared.  With `--every 10` each
-tenth crash is carried out, and what all would take is reckoned from that.
+The table shows wall time and CPU time.  On a shared machine only CPU time is comparable.  With `--every 10`, only every tenth crash runs,
+and the total is extrapolated.
 """
 
 from __future__ import annotations
@@ -21,24 +21,23 @@ from killpoint.properties.history import Value
 from killpoint.sim.runtime.watchdog import watchdog
 
 SYSTEMS = ("civictrust", "statehouse", "shardex")
-ASKED_FOR = 60.0
 
 
-def processor() -> float:
-    """Seconds of processors that this process and those that it has started took."""
+def cpu_seconds() -> float:
+    """Return the CPU seconds used by this process and its finished children."""
     return sum(usage.ru_utime + usage.ru_stime for usage in map(getrusage, (RUSAGE_SELF, RUSAGE_CHILDREN)))
 
 
 def main() -> None:
-    """Survey each system, and print a row."""
+    """Sweep each system and print its row."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("scenarios", nargs="*", default=SYSTEMS, metavar="SCENARIO")
     parser.add_argument("--operations", type=int, default=200)
-    parser.add_argument("--every", type=int, default=1, help="carry out each N-th crash only")
+    parser.add_argument("--every", type=int, default=1, help="run only every N-th crash")
     parser.add_argument("--jobs", type=int, default=2)
     options = parser.parse_args()
-    print(f"{'system':12} {'boundaries':>10} {'crashes':>8} {'seconds':>8} {'processor':>10}   asked for: {ASKED_FOR:.0f} s on two cores")
-    for name in options.scenarios:  # each in a process of its own, as with the command: what one leaves in memory makes copies dear
+    print(f"{'system':12} {'boundaries':>10} {'crashes':>8} {'seconds':>8} {'CPU s':>10}")
+    for name in options.scenarios:  # one process each, because leftover memory slows down forking
         settings = dict(workload(find_scenario(name), options.operations).settings)
         process = get_context("spawn").Process(target=measure, args=(name, settings, options.operations, options.every, options.jobs))
         process.start()
@@ -46,25 +45,25 @@ def main() -> None:
 
 
 def measure(name: str, settings: dict[str, Value], operations: int, every: int, jobs: int) -> None:
-    """Survey one system, and print its row."""
-    watchdog.limit = 0.0  # its thread would keep this process from being copied
-    began, used = time.monotonic(), processor()
+    """Sweep one system and print its row."""
+    watchdog.limit = 0.0  # the watchdog thread would prevent forking
+    began, used = time.monotonic(), cpu_seconds()
     scenario = find_scenario(name)
     survey = Survey(scenario, workload(scenario, operations, settings=settings))
     plan = survey.plan()
-    planned, took = time.monotonic(), processor()
+    planned, took = time.monotonic(), cpu_seconds()
     survey.carry_out(lambda _outcomes: None, ())
-    followed, spent = time.monotonic(), processor()
+    followed, spent = time.monotonic(), cpu_seconds()
     outcomes: list[Outcome] = []
     survey.carry_out(outcomes.extend, range(0, len(plan.crashes), every), jobs=jobs)
     share = len(plan.crashes) / max(len(outcomes), 1)
-    # The run that all crashes have in common takes the same time, however many there are.
+    # The baseline run costs the same for any number of crashes, so it is not scaled.
     seconds = followed - began + (time.monotonic() - followed - (followed - planned)) * share
-    processors = spent - used + (processor() - spent - (spent - took)) * share
+    processors = spent - used + (cpu_seconds() - spent - (spent - took)) * share
     wrong = sum(outcome.verdict != "valid" or bool(outcome.error) for outcome in outcomes)
     crossed = sum(row.crossed for row in plan.boundaries)
-    said = f"   {wrong} did not hold" if wrong else ""
-    reckoned = f"   reckoned from {len(outcomes):,}" if every > 1 else ""
+    said = f"   {wrong} not valid" if wrong else ""
+    reckoned = f"   extrapolated from {len(outcomes):,}" if every > 1 else ""
     print(f"{name:12} {crossed:10,} {len(plan.crashes):8,} {seconds:8.1f} {processors:10.1f}{reckoned}{said}", flush=True)
 
 

@@ -1,13 +1,13 @@
-"""Whether Killpoint and Elle agree on random histories of transactions.
+"""Compare the verdicts of Killpoint and Elle on random transaction histories.
 
     python benchmarks/elle.py COMMAND [COUNT]
 
-COMMAND is elle-cli, for example `"java -jar elle-cli-standalone.jar"`.  It reads what `killpoint convert --to elle` writes, so this tries
-that, too: COUNT histories (1,000) of lists and as many of registers, of up to 12 transactions, some of which see the past or what was
-never committed, fail, or never end.
+COMMAND runs elle-cli, for example `"java -jar elle-cli-standalone.jar"`.  It reads the format of `killpoint convert --to elle`, so the
+export is tested too.  There are COUNT list histories (default 1,000) and as many register histories, with up to 12 transactions each.  Some
+transactions read stale or uncommitted data, fail, or never complete.
 
-Prints for each level of isolation how many both call valid or invalid, and how many violations only one of them finds.  Elle infers less
-than there is, so Killpoint may find more.  What only Elle finds is a mistake of ours, and makes the exit code 1.
+For each isolation level, the table counts agreements and the violations that only one checker finds.  Elle's inference is incomplete, so
+Killpoint may find more.  A violation that only Elle finds is a bug in Killpoint, and makes the exit code 1.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from pathlib import Path
 
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties.history import Complete, History, Invoke, Outcome, Value
 from killpoint.properties.isolation import WORKLOADS, analyse
@@ -43,8 +44,8 @@ State = Mapping[str, tuple[int, ...]]
 Asked = tuple[tuple[str, str, int | None], ...]
 
 
-def invented(source: random.Random, workload: str) -> Iterator[Invoke | Complete]:
-    """The events of a small history; how bad the database is, chance says."""
+def generate_events(source: random.Random, workload: str) -> Iterator[Invoke | Complete]:
+    """Yield the events of a small history from a database with a random error rate."""
     states: list[State] = [{}]
     free = ["0", "1", "2", "3"]
     flying: list[tuple[Invoke, Asked]] = []
@@ -64,7 +65,7 @@ def invented(source: random.Random, workload: str) -> Iterator[Invoke | Complete
                 written = {key: (*states[-1].get(key, ()), value) for _write, key, value in asked if value is not None}
                 states.append({**states[-1], **written})
             if number == size and outcome is Outcome.INFO:
-                continue  # it never ends
+                continue  # this transaction never completes
             told = tuple((function, key, _shown(seen, key, workload) if value is None else value) for function, key, value in asked)
             yield Complete(index, 0.0, begun.process, begun.operation, outcome, told if outcome is Outcome.OK else None)
             free.append(begun.process if outcome is not Outcome.INFO else str(4 + number + index))
@@ -72,7 +73,8 @@ def invented(source: random.Random, workload: str) -> Iterator[Invoke | Complete
 
 
 def _asked(source: random.Random, workload: str, number: int) -> Asked:
-    """Reads before writes: Elle takes what a transaction sees after its own appends for the order that all must see, and we do not."""
+    """Draw a transaction with all reads before its writes.  Elle and Killpoint treat reads after a transaction's own appends differently.
+    """
     write = "append" if workload == "list-append" else "w"
     reads: Asked = tuple(("r", key, None) for key in "xyz" if source.random() < 0.5)
     return reads + tuple((write, key, number) for key in "xyz" if source.random() < 0.4) or (("r", "x", None),)
@@ -83,8 +85,8 @@ def _shown(state: State, key: str, workload: str) -> Value:
     return found if workload == "list-append" else found[-1] if found else None
 
 
-def judged(command: str, workload: str, level: str, files: Sequence[Path]) -> list[str]:
-    """What Elle says of each file: true, false or unknown."""
+def run_elle(command: str, workload: str, level: str, files: Sequence[Path]) -> list[str]:
+    """Return Elle's verdict for each file: "true", "false" or "unknown"."""
     line = [*shlex.split(command), "--model", workload, "--consistency-models", level, *map(str, files)]
     done = subprocess.run(line, capture_output=True, text=True, check=False)
     told = dict(row.split()[:2] for row in done.stdout.splitlines() if row.startswith(str(files[0].parent)))
@@ -94,30 +96,31 @@ def judged(command: str, workload: str, level: str, files: Sequence[Path]) -> li
 
 
 def main(arguments: list[str]) -> int:
-    """Compare; 1 if Elle finds a violation that we do not."""
+    """Print the comparison.  Return 1 if Elle finds a violation that Killpoint does not."""
     command, *rest = arguments or [""]
     if not command or not all(one.isdigit() for one in rest):
         print(__doc__)
         return 3
     count = int(rest[0]) if rest else 1000
     table = Table("workload", "level", *COLUMNS)
-    missed = 0
+    only_elle = 0
     for workload in WORKLOADS:
         with tempfile.TemporaryDirectory() as folder:
             files, ruled_out = [], []
             for seed in range(count):
-                history = History(invented(random.Random(f"{workload} {seed}"), workload))
+                history = History(generate_events(random.Random(f"{workload} {seed}"), workload))
                 files.append(Path(folder) / f"{seed}.json")
                 write_as(history, files[-1], "elle")
                 ruled_out.append(analyse(history.operations, workload).ruled_out)
             for level in LEVELS:
-                verdicts = judged(command, workload, level, files)
+                verdicts = run_elle(command, workload, level, files)
                 tally = Counter(FOUND.get((one, level not in out), UNDECIDED) for one, out in zip(verdicts, ruled_out, strict=True))
                 table.add_row(workload, level, *(f"{tally[name]:,}" for name in COLUMNS))
-                missed += tally["only Elle finds"]
+                only_elle += tally["only Elle finds"]
     Console(width=140).print(table)
-    return int(missed > 0)
+    return int(only_elle > 0)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     sys.exit(main(sys.argv[1:]))

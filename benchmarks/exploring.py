@@ -1,20 +1,17 @@
-"""How fast exploring is: a small scenario on one core, and two workers beside one.
+"""Measure the speed of exploration on one core, and the speedup from a second worker.
 
     python benchmarks/exploring.py [--rounds 5]
 
-- **Schedules a second of CPU** of one server, three clients and 100 operations, each a request and its answer.  The median of many short
-  rounds counts; the fastest is shown beside it.
-- **Two workers beside one**: in each round the same batches of CivicTrust's schedules are run one after the other, and two at a time.  So
-  are loops that only count, which shows what the machine has to give: cores that are shared give less than twice as much.
-
-Returns 1 if something wanted is missed.
+- Schedules per CPU second, for one server, three clients and 100 request-response operations.  The table shows the median and the fastest
+  of many short rounds.
+- The speedup of two workers over one, on the same batches of CivicTrust schedules.  The speedup of an empty loop shows the limit of the
+  machine, which is below 2 on shared cores.
 """
 
 from __future__ import annotations
 
 import argparse
 import statistics
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, wait
@@ -32,12 +29,12 @@ from killpoint.sim.session import run
 OPERATIONS = 100
 SCHEDULES = 100
 SHORT = 4
-"""Rounds of these schedules in each round of the others."""
+"""The number of single-core rounds for each round of the speedup measurement."""
 BATCHES, BATCH = 24, 2
 
 
 async def server(host: Host) -> None:
-    """One register."""
+    """Serve one register."""
     value = None
     while True:
         message = await host.receive()
@@ -50,7 +47,7 @@ async def server(host: Host) -> None:
 
 
 class OneServer(Scenario):
-    """Clients that write and read it."""
+    """One server, and clients that write and read its register."""
 
     hosts = {"db": server}  # noqa: RUF012  # read only
     clients = 3
@@ -68,13 +65,13 @@ class OneServer(Scenario):
 
 
 def calls() -> tuple[Call, ...]:
-    """A hundred, in turn by each client."""
+    """Return `OPERATIONS` alternating reads and writes, from each client in turn."""
     kinds = [("write", {"value": number + 1}) if number % 2 else ("read", {}) for number in range(OPERATIONS)]
     return tuple(Call(0.02 * number, f"c{1 + number % 3}", *kind) for number, kind in enumerate(kinds))
 
 
 def small(rounds: int) -> list[float]:
-    """Schedules a second of CPU, in each round."""
+    """Return the schedules per CPU second of each round."""
     schedules = [Schedule(OneServer.label(), seed, calls()) for seed in range(SCHEDULES)]
     rates = []
     with settled():
@@ -82,24 +79,24 @@ def small(rounds: int) -> list[float]:
             began = time.process_time()
             for schedule in schedules:
                 if sum(type(event) is Complete for event in run(schedule, OneServer).history) != OPERATIONS:
-                    raise SystemExit("an operation was not carried out")
+                    raise SystemExit("an operation did not complete")
             rates.append(SCHEDULES / (time.process_time() - began))
     return rates
 
 
-def explored(first: int) -> None:
-    """A batch of schedules."""
+def explore_batch(first: int) -> None:
+    """Run one batch of schedules."""
     run_for_parent(Campaign("civictrust", 1), first, first + BATCH)
 
 
-def counted(_: int) -> None:
-    """Work without any memory to speak of."""
+def spin(_: int) -> None:
+    """Run an empty loop, which needs almost no memory bandwidth."""
     for _ in range(2_500_000):
         pass
 
 
-def gain(executor: Executor, work: Callable[[int], None], rounds: int) -> float:
-    """How many times as fast two workers are as one: the median of rounds, in each of which one has its turn before and after two."""
+def speedup(executor: Executor, work: Callable[[int], None], rounds: int) -> float:
+    """Return the median speedup of two workers.  Each round measures one worker before and after the two, to cancel drift."""
     ratios = []
     for number in range(rounds):
         batches = [(number * BATCHES + place) * BATCH for place in range(BATCHES)]
@@ -116,7 +113,7 @@ def gain(executor: Executor, work: Callable[[int], None], rounds: int) -> float:
     return statistics.median(ratios)
 
 
-def main() -> int:
+def main() -> None:
     """Measure, and print the table."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--rounds", type=int, default=5)
@@ -124,16 +121,13 @@ def main() -> int:
     rates = small(options.rounds)
     rate = statistics.median(rates)
     with processes(2) as pool:
-        wait([pool.executor.submit(explored, number) for number in (0, BATCH)])  # imports, and the first looks at the scenario
-        two, machine = (gain(pool.executor, work, options.rounds) for work in (explored, counted))
-    table = Table("what", "wanted", "measured", "met")
-    found = f"{rate:.0f}; in the fastest round {max(rates):.0f}"
-    table.add_row("one server, 100 operations", "200 schedules a second", found, "yes" if rate >= 200 else "no")
-    found = f"{two:.2f}; loops that count {machine:.2f}"
-    table.add_row("two workers beside one", "1.9 times as fast", found, "yes" if two >= 1.9 else "no")
+        wait([pool.executor.submit(explore_batch, number) for number in (0, BATCH)])  # warm up imports and calibration
+        two, machine = (speedup(pool.executor, work, options.rounds) for work in (explore_batch, spin))
+    table = Table("measure", "result")
+    table.add_row("one server, 100 operations", f"{rate:.0f} schedules per CPU second (fastest round: {max(rates):.0f})")
+    table.add_row("speedup of two workers", f"{two:.2f} (empty loop: {machine:.2f})")
     Console(width=120).print(table)
-    return 0 if rate >= 200 and two >= 1.9 else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

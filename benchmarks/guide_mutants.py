@@ -19,7 +19,7 @@ from killpoint.sim.scenario import Scenario
 GUIDE = Path(__file__).resolve().parent.parent / "docs" / "guide.md"
 
 Edits: TypeAlias = Mapping[str, str]
-"""Text that occurs exactly once in a program, and what replaces it."""
+"""Replacements by the old text, which must occur exactly once in the program."""
 
 
 class Mutant(NamedTuple):
@@ -38,10 +38,10 @@ class Example(NamedTuple):
     mutants: Mapping[str, Mutant]
 
     def source(self, mutant: str | None) -> str:
-        """The program with this bug, or without any for None.
+        """Return the program with this bug, or the correct program if `mutant` is None.
 
         Raises:
-            ValueError: the guide has changed, and an edit no longer applies.
+            ValueError: The guide has changed, and an edit no longer applies.
         """
         blocks = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", GUIDE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE))
         text = "\n\n".join(blocks[name] for name in self.files)
@@ -182,4 +182,4 @@ SERVICE = Example(
 )
 
 EXAMPLES = {"guide-store": STORE, "guide-jobs": JOBS, "guide-service": SERVICE}
-"""By their names in the track record."""
+"""The examples by their names in the track record."""

@@ -1,6 +1,6 @@
-"""What one gRPC call costs in HTTP/2 alone: Killpoint's module beside the library h2, both sides in memory.
+"""Compare the HTTP/2 cost of one gRPC call in Killpoint's implementation and in the h2 library, with both sides in memory.
 
-python benchmarks/http2.py
+    python benchmarks/http2.py
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from h2.config import H2Configuration
 from h2.connection import H2Connection
+from usage import exit_on_help
 
 from killpoint.model.statehouse.grpc_channel import request_block
 from killpoint.model.statehouse.grpc_http2 import Http2, fields_block
@@ -21,7 +22,7 @@ TRAILERS = [(b"grpc-status", b"0")]
 
 
 def ours() -> Callable[[], None]:
-    """A call over two of Killpoint's connections."""
+    """Return a function that makes one call over Killpoint's HTTP/2 connections."""
     client, server = Http2(client=True), Http2(client=False)
     block, headers, trailers = request_block(PATH, "localhost:50051"), fields_block(HEADERS), fields_block(TRAILERS)
 
@@ -41,8 +42,8 @@ def ours() -> Callable[[], None]:
 
 
 def library() -> Callable[[], None]:
-    """The same over two of h2's."""
-    # Its checks of header fields are off, which is in its favour.
+    """Return a function that makes the same call over h2 connections."""
+    # Header validation is turned off, which favours h2.
     checks = {f"{what}_{way}_headers": False for what in ("validate", "normalize") for way in ("inbound", "outbound")}
     client, server = (H2Connection(H2Configuration(client_side=side, header_encoding=None, **checks)) for side in (True, False))
     request = [(b":method", b"POST"), (b":scheme", b"http"), (b":path", PATH.encode()), (b":authority", b"localhost:50051")]
@@ -66,7 +67,7 @@ def library() -> Callable[[], None]:
 
 
 def measured(call: Callable[[], None], number: int) -> float:
-    """Microseconds of processor time for a call."""
+    """Return the CPU microseconds per call, after a warm-up."""
     for _ in range(100):
         call()
     began = time.process_time()
@@ -76,5 +77,6 @@ def measured(call: Callable[[], None], number: int) -> float:
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     own, other = measured(ours(), 20_000), measured(library(), 2_000)
     print(f"Killpoint {own:.0f} µs, h2 {other:.0f} µs: {other / own:.0f} times as long")

@@ -1,12 +1,12 @@
-"""How long judging transactions takes: valid histories of 50 clients with about four micro-operations each, made from a seed.
+"""Measure the isolation checkers on generated histories of 50 clients, with about four micro-operations per transaction.
 
     python benchmarks/isolation.py [--large]
 
-Registers whose transactions fit into a serial order that goes with real time keep every level, so their row is the figure of each.  Where
-reads lag, as those of replicas do, there is such an order without real time only.
+A strictly serializable register history satisfies every level, so its row applies to all of them.  A history with lagging reads is
+serializable, but not strictly.  An invalid history has one stale read.
 
-Prints what is wanted and what was measured, in seconds of CPU and in memory beyond what the history itself takes; `--large` adds a
-history of a million transactions, which takes about 3 GB.  Invalid histories are the same with one stale read.
+The table shows CPU seconds and the memory beyond the history itself.  `--large` adds a history of a million transactions, which needs about
+3 GB.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import Any
 
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import Isolation
@@ -29,14 +30,14 @@ ACTIVE_KEYS = 10
 WRITES_PER_KEY = 64
 STRICT = "strict-serializable"
 LAG = 400
-"""Events by which reads lag."""
+"""The number of events by which read-only transactions lag."""
 
 
 def recorded(workload: str, size: int, seed: int, *, stale: bool = False) -> list[Operation]:
-    """A strictly serializable history; with `stale`, one transaction near the end reads what was there before the previous write.
+    """Generate a strictly serializable history.  With `stale`, one late transaction misses the latest write.
 
-    Each of the clients has a transaction in flight at all times; it takes effect at a random moment between its invocation
-    and its completion.  A key is given up after some number of writes, and another takes its place.
+    Every client always has a transaction in flight, which takes effect at a random moment before it completes.  Each key is replaced by a
+    new one after `WRITES_PER_KEY` writes.
     """
     source = random.Random(seed)
     write = "append" if workload == "list-append" else "w"
@@ -73,7 +74,7 @@ def _invent(source: random.Random, write: str, keys: list[int], written: dict[in
 
 
 def _take_effect(transaction: list[Any], state: dict[int, Any]) -> None:
-    """Runs a transaction against the state, unless it has been."""
+    """Apply a transaction to the state, unless it was already applied."""
     if transaction[4] is not None:
         return
     told = []
@@ -91,7 +92,7 @@ def _operation(number: int, client: str, asked: Any, told: Any, invoked: int, co
 
 
 def _make_stale(operations: list[Operation]) -> list[Operation]:
-    """One late read of a list misses the last element."""
+    """Remove the last element from one late read of a list."""
     for place in reversed(range(len(operations) - CLIENTS)):
         told: Any = operations[place].result
         keys = [key for _function, key, _value in told]
@@ -105,7 +106,7 @@ def _make_stale(operations: list[Operation]) -> list[Operation]:
 
 
 def _make_lag(operations: list[Operation]) -> list[Operation]:
-    """Who only reads does so later than it did, as another client, and sees what was there before."""
+    """Move each read-only transaction to a later time and another client, so that it sees old data."""
     late = []
     for one in operations:
         told: Any = one.result
@@ -117,7 +118,7 @@ def _make_lag(operations: list[Operation]) -> list[Operation]:
 
 
 def measured(workload: str, level: str, history: Sequence[Operation]) -> tuple[str, float, float]:
-    """The status, seconds of CPU, and megabytes that the peak grew by."""
+    """Return the status, the CPU seconds, and the growth of peak memory in megabytes."""
     before = getrusage(RUSAGE_SELF).ru_maxrss
     start = time.process_time()
     verdict = Isolation(level, workload).judge(history)
@@ -126,29 +127,30 @@ def measured(workload: str, level: str, history: Sequence[Operation]) -> tuple[s
 
 
 CASES = (
-    ("list-append", STRICT, 10_000, "valid", "-"),
-    ("list-append", STRICT, 100_000, "valid", "1.5"),
-    ("list-append", STRICT, 100_000, "one stale read", "-"),
-    ("rw-register", STRICT, 100_000, "valid", "-"),
-    ("rw-register", "serializable", 10_000, "reads lag", "-"),
-    ("rw-register", "snapshot-isolation", 10_000, "reads lag", "-"),
+    ("list-append", STRICT, 10_000, "valid"),
+    ("list-append", STRICT, 100_000, "valid"),
+    ("list-append", STRICT, 100_000, "one stale read"),
+    ("rw-register", STRICT, 100_000, "valid"),
+    ("rw-register", "serializable", 10_000, "reads lag"),
+    ("rw-register", "snapshot-isolation", 10_000, "reads lag"),
 )
-LARGE = (("list-append", STRICT, 1_000_000, "valid", "20"),)
+LARGE = (("list-append", STRICT, 1_000_000, "valid"),)
 
 
 def main(arguments: list[str]) -> None:
     """Print the table."""
-    table = Table("workload", "level", "transactions", "history", "wanted, s", "measured, s", "memory, MB", "verdict")
-    for workload, level, size, kind, wanted in CASES + (LARGE if "--large" in arguments else ()):
+    table = Table("workload", "level", "transactions", "history", "seconds", "memory, MB", "verdict")
+    for workload, level, size, kind in CASES + (LARGE if "--large" in arguments else ()):
         history = recorded(workload, size, seed=1, stale=kind == "one stale read")
         if kind == "reads lag":
             history = _make_lag(history)
         status, seconds, memory = measured(workload, level, history)
-        table.add_row(workload, level, f"{size:,}", kind, wanted, f"{seconds:.2f}", f"{memory:.0f}", status)
+        table.add_row(workload, level, f"{size:,}", kind, f"{seconds:.2f}", f"{memory:.0f}", status)
         del history
     Console(width=120).print(table)
     print(f"peak of the whole process: {getrusage(RUSAGE_SELF).ru_maxrss / 1024:.0f} MB")
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main(sys.argv[1:])

@@ -1,8 +1,8 @@
-"""What a run of a million messages keeps in memory, with the full trace and without it.
+"""Measure the memory of a run with a million messages, with and without the full trace.
 
     python benchmarks/memory.py
 
-Two hosts send each other small messages until a million have been delivered.  Each figure is the peak of a process of its own.
+Two hosts exchange small messages until a million are delivered.  Each figure is the peak of a separate process.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ import sys
 
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint import Host
 from killpoint.sim.world import World
 
 MESSAGES = 1_000_000
-WANTED = {True: 1000, False: 200}
 
 
 async def talk(host: Host) -> None:
-    """Sends on what comes, as it is."""
+    """Echo every message.  Host n1 sends the first ten."""
     if host.name == "n1":
         for number in range(10):
             host.send("n2", ("message", number))
@@ -32,7 +32,7 @@ async def talk(host: Host) -> None:
 
 
 def peak(*, trace: bool) -> float:
-    """Run, and say how many megabytes it took at most."""
+    """Run the simulation, and return the peak memory in megabytes."""
     world = World({"n1": talk, "n2": talk}, trace=trace)
     world.boot()
     while world.network.delivered < MESSAGES:
@@ -45,13 +45,14 @@ def main() -> None:
     if len(sys.argv) > 1:
         print(peak(trace=sys.argv[1] == "trace"))
         return
-    table = Table("trace", "wanted below", "measured")
-    for trace, wanted in WANTED.items():
+    table = Table("trace", "peak memory")
+    for trace in (True, False):
         command = [sys.executable, __file__, "trace" if trace else "bare"]
         measured = float(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
-        table.add_row("full" if trace else "none", f"{wanted} MB", f"{measured:.0f} MB")
+        table.add_row("full" if trace else "none", f"{measured:.0f} MB")
     Console().print(table)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main()

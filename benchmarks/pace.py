@@ -1,4 +1,4 @@
-"""CPU time on a machine that may be twice as fast a minute later: medians, and what is compared takes turns."""
+"""Measure CPU time on a machine whose speed drifts, by taking medians and alternating the compared functions."""
 
 from __future__ import annotations
 
@@ -12,33 +12,33 @@ __all__ = ["growth", "timed"]
 Found = TypeVar("Found")
 
 
-def timed(look: Callable[[], Found], looks: int) -> tuple[float, Found]:
-    """The median of the seconds that so many looks take, and what the last of them found."""
+def timed(function: Callable[[], Found], repeats: int) -> tuple[float, Found]:
+    """Call `function` `repeats` times.  Return the median CPU seconds and the last result."""
     seconds = []
-    for _ in range(looks):
-        spent, found = _spent(look)
+    for _ in range(repeats):
+        spent, found = _spent(function)
         seconds.append(spent)
     return statistics.median(seconds), found
 
 
-def growth(small: Callable[[], object], large: Callable[[], object], looks: int) -> float:
-    """How many times as long the larger look takes: the median, each compared with smaller ones before and after it."""
+def growth(small: Callable[[], object], large: Callable[[], object], repeats: int) -> float:
+    """Return the median ratio of the time of `large` to the time of `small`, which is measured before and after each run."""
     ratios = []
-    before = _several(small)
-    for _ in range(looks):
+    before = _mean_of_three(small)
+    for _ in range(repeats):
         spent, _found = _spent(large)
-        after = _several(small)
+        after = _mean_of_three(small)
         ratios.append(2 * spent / (before + after))
         before = after
     return statistics.median(ratios)
 
 
-def _several(look: Callable[[], object]) -> float:
-    """Seconds of one of three looks."""
-    return _spent(lambda: [look() for _ in range(3)])[0] / 3
+def _mean_of_three(function: Callable[[], object]) -> float:
+    """Return the mean CPU seconds of three calls."""
+    return _spent(lambda: [function() for _ in range(3)])[0] / 3
 
 
-def _spent(look: Callable[[], Found]) -> tuple[float, Found]:
+def _spent(function: Callable[[], Found]) -> tuple[float, Found]:
     began = time.process_time()
-    found = look()
+    found = function()
     return time.process_time() - began, found

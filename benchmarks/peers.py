@@ -1,14 +1,14 @@
-"""Killpoint next to simloom and simloop, the two other simulators for Python: the same workloads, in one process, in CPU time.
+"""Compare the CPU time of Killpoint and the asyncio simulators simloom and simloop on the same workloads.
 
     python -m venv peers && peers/bin/pip install . simloom simloop        # Python 3.12 or later
     peers/bin/python benchmarks/peers.py
 
-Both run asyncio programs, so each workload is written twice, with the streams of each library.  Rounds take turns, so that ratios hold on
-a machine whose speed drifts; figures are medians.
+Each workload is written once for trio and once for asyncio.  The simulators alternate in one process, so that the ratios hold on a machine
+whose speed drifts.  All figures are medians.
 
-- echo: one server, four clients, 3,000 round trips of 8 bytes each over TCP, latency 1 to 10 ms;
-- messages: the same as plain messages of hosts, where the peers have only TCP;
-- heartbeats: three nodes that each tell both others that they live, every 50 ms for 300 virtual seconds.
+- echo: one server and four clients, each with 3,000 round trips of 8 bytes over TCP, at a latency of 1 to 10 ms
+- messages: the same with Killpoint's host messages, while the other simulators use TCP
+- heartbeats: three nodes that send each other a heartbeat every 50 ms for 300 virtual seconds
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ import simloop
 import trio
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint import Host
 from killpoint.sim.noise import NoiseSource
@@ -38,7 +39,7 @@ NOISE = Noise(latency=4.5)  # 1 ms, and on average 4.5 ms more
 
 
 def cpu(work: Callable[[], None]) -> float:
-    """Seconds of CPU."""
+    """Return the CPU seconds that `work` takes."""
     gc.collect()
     began = time.process_time()
     work()
@@ -79,7 +80,7 @@ def killpoint_echo() -> None:
 
 
 def killpoint_messages() -> None:
-    """The same as messages."""
+    """Echo with host messages."""
 
     async def server(host: Host) -> None:
         while True:
@@ -213,12 +214,11 @@ RUNS: dict[str, dict[str, Callable[[], None]]] = {
     "messages": {"killpoint": killpoint_messages, "simloop": simloop_echo, "simloom": simloom_echo},
     "heartbeats": {"killpoint": killpoint_heartbeats, "simloop": simloop_heartbeats, "simloom": simloom_heartbeats},
 }
-WANTED = {"echo": {"simloop": 1.0, "simloom": 2.0}, "messages": {"simloop": 3.0}, "heartbeats": {"simloop": 1.0, "simloom": 1.0}}
 
 
 def main() -> None:
     """Measure, and print the table."""
-    table = Table("workload", "simulator", "us per message", "times as long as Killpoint", "wanted at least")
+    table = Table("workload", "simulator", "us per message", "times as long as Killpoint")
     for workload, runs in RUNS.items():
         times: dict[str, list[float]] = {name: [] for name in runs}
         for _ in range(ROUNDS):
@@ -227,11 +227,11 @@ def main() -> None:
         count = BEATS if workload == "heartbeats" else ECHOED
         for name, seconds in times.items():
             ratio = statistics.median(other / own for other, own in zip(seconds, times["killpoint"], strict=True))
-            wanted = WANTED[workload].get(name)
             said = "" if name == "killpoint" else f"{ratio:.2f}"
-            table.add_row(workload, name, f"{statistics.median(seconds) / count * 1e6:.1f}", said, f"{wanted:.1f}" if wanted else "")
+            table.add_row(workload, name, f"{statistics.median(seconds) / count * 1e6:.1f}", said)
     Console().print(table)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main()

@@ -1,10 +1,9 @@
-"""How long pictures of histories take to make and to draw, and how large they are.
+"""Measure the size of history visualizations, and the time to generate and to draw them.
 
     python benchmarks/pictures.py [CHROMIUM]
 
-Histories are those of `checkers.py`, with times.  Printed are the CPU seconds for orders and page, megabytes of HTML, and from the page
-itself, opened in a headless Chromium (the one on the path, if none is named): milliseconds from the start of loading to the first
-picture, and the median and the longest time that the script takes to draw while it zooms in and out 25 steps and moves 10 times.
+The histories come from `checkers.py`.  The table shows the CPU seconds to generate each page and its size.  If Chromium is found, it also
+shows the time to the first picture, and the median and longest redraw during 50 zoom steps and 10 pans.
 """
 
 from __future__ import annotations
@@ -23,6 +22,7 @@ from typing import Any
 from checkers import CASES, recorded
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint import draw
 from killpoint.properties import Complete, Event, History, Invoke, Operation
@@ -53,7 +53,7 @@ SCRIPT = """<script>addEventListener("load", () => setTimeout(async () => {
 
 
 def history_of(operations: list[Operation], clients: int) -> History:
-    """The same operations as events of clients, one event every half a millisecond."""
+    """Convert operations to a history of client events that are half a millisecond apart."""
     moments = [(one.invoked, True, one) for one in operations]
     moments += [(one.completed, False, one) for one in operations if one.completed is not None]
     moments.sort(key=lambda moment: moment[0])
@@ -65,7 +65,7 @@ def history_of(operations: list[Operation], clients: int) -> History:
     for index, (_at, calling, one) in enumerate(moments):
         now = index / 2000
         if calling:
-            if not idle:  # a client gave up, and goes on under another name
+            if not idle:  # a client timed out, and continues as a new process
                 client = owner.pop(gone.popleft()).partition(".")[0]
                 lives[client] = lives.get(client, 1) + 1
                 idle.append(f"{client}.{lives[client]}")
@@ -79,8 +79,8 @@ def history_of(operations: list[Operation], clients: int) -> History:
     return History(events)
 
 
-def drawn(page: str, chromium: str) -> dict[str, Any]:
-    """What the page says of itself."""
+def measure_in_browser(page: str, chromium: str) -> dict[str, Any]:
+    """Open the page in headless Chromium, and return the timings that it reports."""
     said: list[dict[str, Any]] = []
 
     class Listener(BaseHTTPRequestHandler):
@@ -119,13 +119,14 @@ def main(arguments: list[str]) -> None:
         page = draw(history, case.specification).html()
         cells = [f"{time.process_time() - began:.2f}", f"{len(page.encode()) / 1e6:.2f}"]
         if chromium is not None:
-            found = drawn(page, chromium)
+            found = measure_in_browser(page, chromium)
             cells += [f"{found['first']:.0f}", f"{found['median']:.1f}", f"{found['longest']:.1f}"]
         table.add_row(f"{name}, {clients} clients", f"{size:,}", *cells)
     Console(width=130).print(table)
     if chromium is None:
-        print("There is no Chromium here, so nothing was drawn.")
+        print("Chromium was not found, so drawing was not measured.")
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main(sys.argv[1:])

@@ -1,14 +1,15 @@
-"""Killpoint next to Porcupine, on the same histories and the same machine; and whether they agree on random ones.
+"""Compare the speed and the verdicts of Killpoint and Porcupine.
 
     python benchmarks/porcupine.py PROGRAM [NAME ...]
     python benchmarks/porcupine.py PROGRAM --random 1000
 
-PROGRAM judges with Porcupine; `porcupine/main.go` is its source, and says how to build it.  It reads what `killpoint convert --to
-porcupine` writes, so the random histories try that, too: registers, compare-and-sets and stores of 30 operations, some of which fail or
-never end, and of whose answers some are made up.
+PROGRAM is built from `porcupine/main.go`, which has the build instructions.  It reads the format of `killpoint convert --to porcupine`, so
+the export is tested too.  The exit code is 1 if a verdict differs.
 
-Histories are those of `hard.py` and `checkers.py`, which also measure how much memory killpoint takes.  Seconds are CPU time of the check
-alone, megabytes the peak of the whole process with the history; Porcupine runs on one core, and is stopped after 60 s or at 12 GB.
+The first form times the histories of `hard.py` and `checkers.py`.  Seconds are the CPU time of the check alone, and megabytes are the peak
+of the whole process.  Porcupine runs on one core, and is stopped after 60 s or at 12 GB.
+
+The second form compares verdicts on random histories of 30 operations, with failures, timeouts and some wrong responses.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ import checkers
 import hard
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties import CasRegister, KeyValue, Operation, Outcome, Register, Specification
 from killpoint.properties.history import Complete, History, Invoke, Value
@@ -40,7 +42,7 @@ CHECKERS = [name for name, case in checkers.CASES.items() if case.size and isins
 
 
 def porcupine(program: str, files: Sequence[Path], limit: float) -> list[tuple[str, float, float]]:
-    """What Porcupine says of these files: verdict, seconds and megabytes; fewer of them if it was stopped for its memory."""
+    """Return Porcupine's verdict, seconds and megabytes for each file.  The list is shorter if Porcupine ran out of memory."""
     command = f"ulimit -v {14 << 20}; exec timeout {int(100 * limit)} {program} {limit} {' '.join(map(str, files))}"
     bounds = {**os.environ, "GOMAXPROCS": "1", "GOMEMLIMIT": "12GiB"}
     done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, env=bounds, check=False)
@@ -49,7 +51,8 @@ def porcupine(program: str, files: Sequence[Path], limit: float) -> list[tuple[s
 
 
 def recorded(specification: Specification, operations: Sequence[Operation]) -> History:
-    """The history of these operations, with texts for keys, and with a write of 0 at its beginning where a cas expects nothing."""
+    """Convert operations to a history that Porcupine accepts: keys become strings, and an initial 0 replaces None where a cas expects it.
+    """
     store = isinstance(specification, KeyValue)
     begins = any(isinstance(one.argument, tuple) and one.function == "cas" and one.argument[0] is None for one in operations)
     points = sorted((at, end, one.id) for one in operations for at, end in ((one.invoked, 0), (one.completed, 1)) if at is not None)
@@ -80,8 +83,8 @@ def _argument(one: Operation, store: bool, begins: bool) -> Value:
     return argument
 
 
-def compared(program: str, names: Sequence[str]) -> int:
-    """Print the table; the number of verdicts that differ."""
+def compare_speed(program: str, names: Sequence[str]) -> int:
+    """Print the table of timings, and return the number of differing verdicts."""
     table = Table("history", "Porcupine s", "its MB", "killpoint s", "times")
     different = 0
     for name in [*HARD, *CHECKERS]:
@@ -109,8 +112,8 @@ def compared(program: str, names: Sequence[str]) -> int:
     return different
 
 
-def invented(source: random.Random, kind: str) -> Iterator[Invoke | Complete]:
-    """The events of a small history; answers are right when they are given, or made up."""
+def generate_events(source: random.Random, kind: str) -> Iterator[Invoke | Complete]:
+    """Yield the events of a small random history in which some reads return wrong values."""
     held: dict[Value, Value] = {"x": "", "y": "", None: None}
     open_calls: dict[str, tuple[int, str, Value, Value]] = {}
     names = [f"{number}" for number in range(4)]
@@ -149,7 +152,7 @@ def _call(source: random.Random, kind: str) -> tuple[str, Value]:
 
 
 def _answer(function: str, argument: Value, held: dict[Value, Value]) -> Value:
-    """The answer; what is held changes."""
+    """Apply a call to the state `held`, and return its result."""
     if function in ("read", "get"):
         return held[argument]
     if function == "write":
@@ -165,15 +168,15 @@ def _answer(function: str, argument: Value, held: dict[Value, Value]) -> Value:
     return None
 
 
-def agreed(program: str, count: int) -> int:
-    """Print how many random histories both call the same; the number of others."""
+def compare_verdicts(program: str, count: int) -> int:
+    """Print the verdicts on random histories, and return the number of disagreements."""
     specifications = {"register": Register(), "cas": CasRegister(failed_cas_observes=True), "store": KeyValue()}
     tally: Counter[str] = Counter()
     for kind, specification in specifications.items():
         verdicts: list[str] = []
         with tempfile.TemporaryDirectory() as folder:
             for seed in range(count):
-                history = History(invented(random.Random(f"{kind} {seed}"), kind))
+                history = History(generate_events(random.Random(f"{kind} {seed}"), kind))
                 try:
                     write_as(history, Path(folder) / str(len(verdicts)), "porcupine")
                 except ExportError:
@@ -189,16 +192,17 @@ def agreed(program: str, count: int) -> int:
 
 
 def main(arguments: list[str]) -> int:
-    """Compare; 1 if a verdict differs."""
+    """Run the comparison.  Return 1 if a verdict differs."""
     if not arguments or not Path(arguments[0]).is_file() or (arguments[1:2] == ["--random"] and not "".join(arguments[2:]).isdigit()):
         print(__doc__)
         return 3
     program, *names = arguments
     program = str(Path(program).resolve())
     if names[:1] == ["--random"]:
-        return int(agreed(program, int(names[1])) > 0)
-    return int(compared(program, names) > 0)
+        return int(compare_verdicts(program, int(names[1])) > 0)
+    return int(compare_speed(program, names) > 0)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     sys.exit(main(sys.argv[1:]))

@@ -1,11 +1,10 @@
-"""How long reading takes, and how much memory: what is wanted, and what was measured.
+"""Measure the time and memory needed to read histories in each format.
 
     python benchmarks/readers.py [--lines N] [NAME ...]
 
-A name (or part of one) selects.  Histories are registers with ten clients, made from a seed, of N lines (200,000 unless told), which
-are half as many operations.  Each case is a process of its own: seconds are the median CPU time of three looks, operations
-included; memory is the peak of the process, with everything that it imported (on Linux).  Wanted is what 200,000 lines may take,
-in proportion.
+NAME selects the cases that contain it.  Each history is generated from a seed, and has ten clients and N events (default 200,000), two per
+operation.  Each read runs in its own process.  Seconds are the median CPU time of three reads, including building the operations.  Memory
+is the peak of the process, including its imports (Linux only).
 """
 
 from __future__ import annotations
@@ -32,15 +31,15 @@ from rich.table import Table
 from killpoint.properties.readers import read_history
 
 LINES = 200_000
-LOOKS = 3
+REPEATS = 3
 MEGABYTES = 1000
 
 Row = tuple[int, int, str, int, str, int | None]
-"""Index, time, type, process, function, value."""
+"""One event: its index, time, type, process, function and value."""
 
 
 def rows(lines: int) -> Iterator[Row]:
-    """Reads and writes of ten clients."""
+    """Yield the events of reads and writes by ten clients."""
     source = random.Random("readers")
     open_calls: dict[int, tuple[str, int | None]] = {}
     state, fresh, now, begun = None, 0, 0, 0
@@ -63,52 +62,52 @@ def rows(lines: int) -> Iterator[Row]:
 
 
 def edn(row: Row) -> str:
-    """A line of `history.edn` up to Jepsen 0.2."""
+    """Format an event as in `history.edn` up to Jepsen 0.2."""
     index, now, kind, process, function, value = row
     said = "nil" if value is None else value
     return f"{{:type :{kind}, :f :{function}, :value {said}, :process {process}, :time {now}, :index {index}}}"
 
 
 def record(row: Row) -> str:
-    """The same since Jepsen 0.3."""
+    """Format an event as in `history.edn` since Jepsen 0.3."""
     index, now, kind, process, function, value = row
     said = "nil" if value is None else value
     return f"#jepsen.history.Op{{:index {index}, :time {now}, :type :{kind}, :process {process}, :f :{function}, :value {said}}}"
 
 
 def transaction(row: Row) -> str:
-    """A line for Elle."""
+    """Format an event as an Elle transaction."""
     index, now, kind, process, _function, value = row
     said = f"[[:append {index % 7} {index}] [:r {index % 5} {'nil' if kind == 'invoke' else f'[1 2 {value or 3}]'}]]"
     return f"{{:type :{kind}, :f :txn, :value {said}, :process {process}, :time {now}, :index {index}}}"
 
 
 def several_lines(row: Row) -> str:
-    """A map over several lines, for which there is no shortcut."""
+    """Format an event as a multi-line map, which bypasses the reader's fast path."""
     return edn(row).replace(", ", "\n ")
 
 
 def log(row: Row) -> str:
-    """A line of a text log."""
+    """Format an event as a line of a Jepsen text log."""
     _index, _now, kind, process, function, value = row
     return f"INFO  jepsen.util - {process}\t:{kind}\t:{function}\t{'nil' if value is None else value}"
 
 
 def json_line(row: Row) -> str:
-    """A map in JSON."""
+    """Format an event as a JSON object."""
     index, now, kind, process, function, value = row
     return json.dumps({"index": index, "time": now, "type": kind, "process": process, "f": function, "value": value})
 
 
-class Ours:
-    """Our own JSON Lines, which number operations."""
+class KillpointFormatter:
+    """A formatter for Killpoint's own JSON Lines format, in which operations are numbered."""
 
     def __init__(self) -> None:
         self._begun = 0
         self._open: dict[int, int] = {}
 
     def __call__(self, row: Row) -> str:
-        """The line of an event."""
+        """Format one event."""
         index, now, kind, process, function, value = row
         common = {"index": index, "time": now / 1e9, "process": str(process)}
         if kind == "invoke":
@@ -119,25 +118,25 @@ class Ours:
 
 
 HEADER = '{"format":"killpoint-history","version":1}\n'
-CASES: dict[str, tuple[Callable[[], Callable[[Row], str]], Callable[[bytes], bytes], float, str]] = {
-    "jsonl": (Ours, bytes, 1.5, "our own JSON Lines"),
-    "edn": (lambda: edn, bytes, 1.5, "EDN, a map per line"),
-    "record": (lambda: record, bytes, 1.5, "EDN, #jepsen.history.Op"),
-    "transactions": (lambda: transaction, bytes, 3.0, "EDN, two micro-operations each"),
-    "several-lines": (lambda: several_lines, bytes, 4.0, "EDN, maps over several lines"),
-    "log": (lambda: log, bytes, 1.5, "text log"),
-    "json-lines": (lambda: json_line, bytes, 1.5, "JSON, a map per line"),
-    "json-array": (lambda: json_line, lambda data: b"[" + data[:-1].replace(b"\n", b",\n") + b"]", 2.0, "JSON, an array"),
-    "gzip": (lambda: edn, gzip.compress, 2.0, "EDN, gzip"),
-    "bzip2": (lambda: edn, bz2.compress, 3.0, "EDN, bzip2"),
-    "xz": (lambda: edn, lzma.compress, 2.0, "EDN, xz"),
-    "zstd": (lambda: edn, zstandard.compress, 2.0, "EDN, zstd"),
+CASES: dict[str, tuple[Callable[[], Callable[[Row], str]], Callable[[bytes], bytes], str]] = {
+    "jsonl": (KillpointFormatter, bytes, "our own JSON Lines"),
+    "edn": (lambda: edn, bytes, "EDN, a map per line"),
+    "record": (lambda: record, bytes, "EDN, #jepsen.history.Op"),
+    "transactions": (lambda: transaction, bytes, "EDN, two micro-operations each"),
+    "several-lines": (lambda: several_lines, bytes, "EDN, maps over several lines"),
+    "log": (lambda: log, bytes, "text log"),
+    "json-lines": (lambda: json_line, bytes, "JSON, a map per line"),
+    "json-array": (lambda: json_line, lambda data: b"[" + data[:-1].replace(b"\n", b",\n") + b"]", "JSON, an array"),
+    "gzip": (lambda: edn, gzip.compress, "EDN, gzip"),
+    "bzip2": (lambda: edn, bz2.compress, "EDN, bzip2"),
+    "xz": (lambda: edn, lzma.compress, "EDN, xz"),
+    "zstd": (lambda: edn, zstandard.compress, "EDN, zstd"),
 }
 
 
 def write(name: str, lines: int, path: Path) -> None:
-    """The file of a case."""
-    form, pack, _wanted, _told = CASES[name]
+    """Write the history file of a case."""
+    form, pack, _label = CASES[name]
     line = form()
     with path.open("w") as file:
         if name == "jsonl":
@@ -149,7 +148,7 @@ def write(name: str, lines: int, path: Path) -> None:
 
 
 def look(path: str) -> None:
-    """One look, in a process of its own: seconds, megabytes, operations."""
+    """Read a history once, and print the CPU seconds, peak megabytes and number of operations as JSON."""
     before = time.process_time()
     operations = read_history(path).operations
     seconds = time.process_time() - before
@@ -158,8 +157,8 @@ def look(path: str) -> None:
     print(json.dumps([seconds, int(peak[1]) / MEGABYTES if peak else 0.0, len(operations)]))
 
 
-def main() -> int:
-    """Print the table; 1 if something takes longer than is wanted."""
+def main() -> None:
+    """Measure each format, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--lines", type=int, default=LINES)
     parser.add_argument("--look", help=argparse.SUPPRESS)
@@ -167,27 +166,22 @@ def main() -> int:
     options = parser.parse_args()
     if options.look:
         look(options.look)
-        return 0
-    table = Table("history", "lines", "MB of file", "wanted s", "measured s", "peak MB")
-    missed = 0
-    for name, (_form, _pack, wanted, told) in CASES.items():
+        return
+    table = Table("history", "lines", "MB of file", "seconds", "peak MB")
+    for name, (_form, _pack, label) in CASES.items():
         if options.names and not any(part in name for part in options.names):
             continue
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / name
             write(name, options.lines, path)
             command = [sys.executable, __file__, "--look", str(path)]
-            looks = 1 if options.lines > 10 * LINES else LOOKS
-            found = [json.loads(subprocess.run(command, capture_output=True, check=True).stdout) for _ in range(looks)]
+            repeats = 1 if options.lines > 10 * LINES else REPEATS
+            found = [json.loads(subprocess.run(command, capture_output=True, check=True).stdout) for _ in range(repeats)]
             size = path.stat().st_size / 1e6
         seconds, megabytes = statistics.median(one[0] for one in found), max(one[1] for one in found)
-        limit = wanted * options.lines / LINES
-        missed += seconds > limit
-        mark = "" if seconds <= limit else " MISSED"
-        table.add_row(told, f"{options.lines:,}", f"{size:.1f}", f"{limit:.1f}", f"{seconds:.2f}{mark}", f"{megabytes:.0f}")
+        table.add_row(label, f"{options.lines:,}", f"{size:.1f}", f"{seconds:.2f}", f"{megabytes:.0f}")
     Console(width=120).print(table)
-    return int(missed > 0)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

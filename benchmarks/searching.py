@@ -1,8 +1,8 @@
-"""How long deciding takes: saturated histories (about two thirds of the clients are always in flight), made from a seed.
+"""Measure the linearizability search on generated histories in which about two thirds of the clients have a call in flight.
 
     python benchmarks/searching.py [NAME ...]
 
-Prints seconds of CPU and search steps for each; a name (or part of one) selects.  Every history is deterministic.
+NAME selects the cases that contain it.  Each line shows the CPU seconds and the search steps.  The histories are deterministic.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ import time
 from collections.abc import Iterator
 from itertools import count
 
+from usage import exit_on_help
+
 from killpoint.properties import CasRegister, KeyValue, Operation, Outcome, Register, Specification
 from killpoint.properties.history import Value
 from killpoint.properties.linearizability.checker import analyse
@@ -22,7 +24,7 @@ from killpoint.properties.linearizability.search import Search
 def saturated(
     kind: str, clients: int, size: int, seed: int, *, values: int = 0, crashed: float = 0.0, stale: bool = False, keys: int = 10
 ) -> list[Operation]:
-    """A linearizable history; with `stale`, one late read returns what was overwritten long ago."""
+    """Generate a linearizable history.  With `stale`, change one late read to return a value that was overwritten long before."""
     source = random.Random(seed)
     fresh = count(1)
     clock = count()
@@ -95,7 +97,7 @@ def _operation(call: list[Value], outcome: Outcome, returned: int) -> Operation:
 
 
 def _make_stale(operations: list[Operation]) -> list[Operation]:
-    """The last read but a few returns what a read halfway through returned."""
+    """Change one late read to return the result of a read from the middle of the history."""
     reads = [place for place, one in enumerate(operations) if one.function in ("read", "get") and one.ok]
     late = reads[-max(1, len(reads) // 20)]
     then = next(operations[place] for place in reads[len(reads) // 2 :] if operations[place].argument == operations[late].argument)
@@ -108,7 +110,7 @@ def _make_stale(operations: list[Operation]) -> list[Operation]:
 
 
 def cases() -> Iterator[tuple[str, Specification, list[Operation], bool]]:
-    """Name, specification, history, and whether the zones may be used."""
+    """Yield the name, specification and history of each case, and whether the zone-based checker may be used."""
     sizes = ((5, 10_000, True), (10, 10_000, True), (20, 1_000, False), (20, 10_000, False), (5, 100_000, False))
     for clients, size, stale in sizes:
         name = f"register c{clients} n{size} {'stale' if stale else 'valid'}"
@@ -154,4 +156,5 @@ def main(names: list[str]) -> None:
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main(sys.argv[1:])

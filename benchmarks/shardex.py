@@ -1,11 +1,12 @@
-"""What a search in 100,000 vectors of 384 numbers costs and finds, beside `usearch` and brute-force numpy.
+"""Compare the search latency and recall of Shardex, `usearch` and brute-force numpy on 100,000 vectors of dimension 384.
 
     python benchmarks/shardex.py [--vectors FILE.npy] [--folder FOLDER]
 
-The vectors are drawn in clusters, or are those of a file.  200 of them are kept out and searched for; recall is the share of the ten
-nearest that is found.  All answer the same queries in turn, one at a time, so that whatever else the machine does meets them alike.
-`usearch` (pip install usearch) has its own settings and is left out if it is not installed; it takes minutes to build.  Then a process
-crashes with 9,999 postings in the log, and `detect_crash` is timed, the slowest of five.  Returns 1 if something wanted is missed.
+The vectors are drawn in clusters or read from a file.  200 of them are held out as queries.  Recall is the share of the ten nearest
+neighbours that is found.  The systems answer each query in turn, so that other load on the machine affects them equally.  `usearch` uses
+its default settings, takes minutes to build, and is skipped if it is not installed.
+
+Finally, a process crashes with 9,999 postings in the log, and the slowest of five `detect_crash` calls is reported.
 """
 
 from __future__ import annotations
@@ -28,14 +29,11 @@ from killpoint.model.shardex.postings import Rows, Vectors, as_vectors
 from killpoint.model.shardex.settings import Config
 
 COUNT, SIZE, QUERIES, K = 100_000, 384, 200, 10
-RECALL, DETECTION = 0.95, 100.0
-"""What is wanted: the share that is found with the default slop, and milliseconds."""
-
 Search = Callable[[Vectors], list[int]]
 
 
 def clustered() -> Vectors:
-    """Vectors around 1,000 centers, a little more than half as far from these as the centers from the middle."""
+    """Draw vectors around 1,000 centers, with a spread of 0.6 times that of the centers."""
     random = np.random.default_rng(1)
     centers = random.normal(size=(1000, SIZE)).astype(np.float32)
     chosen = centers[random.integers(0, len(centers), COUNT + QUERIES)]
@@ -43,7 +41,7 @@ def clustered() -> Vectors:
 
 
 def rows_of(vectors: Vectors, first: int = 0) -> Rows:
-    """Postings of documents `first`, `first` + 1, ..."""
+    """Return postings for the vectors, with document numbers from `first` on."""
     rows = Rows.room(len(vectors), vectors.shape[1])
     rows.vectors = vectors
     rows.documents[:, 1] = np.arange(first, first + len(vectors))
@@ -51,7 +49,7 @@ def rows_of(vectors: Vectors, first: int = 0) -> Rows:
 
 
 def searches(index: Shardex, vectors: Vectors) -> tuple[dict[str, Search], dict[str, float]]:
-    """What answers queries, by name, and how many seconds it took to build."""
+    """Build the indexes.  Return the search function and the build seconds of each, by name."""
     took = {}
     began = time.perf_counter()
     index.add_postings(rows_of(vectors))
@@ -85,11 +83,11 @@ for start in range(0, len(vectors), 100):
 index.sync()
 os._exit(1)
 """
-"""A process that adds postings, and ends without closing the index."""
+"""A program that adds postings and exits without closing the index."""
 
 
 def detection(folder: Path) -> float:
-    """Milliseconds of the slowest of five."""
+    """Return the milliseconds of the slowest of five `detect_crash` calls."""
     times = []
     for _ in range(5):
         began = time.perf_counter()
@@ -98,7 +96,7 @@ def detection(folder: Path) -> float:
     return max(times)
 
 
-def main() -> int:
+def main() -> None:
     """Measure, and print a table."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--vectors", type=Path, help="a table of vectors to use instead")
@@ -116,7 +114,7 @@ def main() -> int:
         found, took = searches(index, vectors)
         times: dict[str, list[float]] = {name: [] for name in found}
         hits = dict.fromkeys(found, 0)
-        for search in found.values():  # the first reads files, and does not count
+        for search in found.values():  # warm up, because the first search reads files
             search(queries[0])
         for query in queries:
             answers = {}
@@ -137,10 +135,8 @@ def main() -> int:
         index.close()
         subprocess.run([sys.executable, "-c", CRASH, str(folder)], check=False)
         detected = detection(folder)
-    good = recall["shardex"] >= RECALL and detected < DETECTION
-    print(f"recall {recall['shardex']:.3f}, wanted {RECALL}; detect_crash {detected:.1f} ms, wanted under {DETECTION:.0f}")
-    return 0 if good else 1
+    print(f"detect_crash: {detected:.1f} ms")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

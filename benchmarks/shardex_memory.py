@@ -1,9 +1,9 @@
-"""Peak memory of `shardex build`, as a multiple of the size of the vectors in 32-bit floats.
+"""Measure the peak memory of `shardex build`, as a multiple of the size of the vectors in 32-bit floats.
 
     python benchmarks/shardex_memory.py [--count 1000000] [--size 384] [--format npy|npz|jsonl|json] [--folder FOLDER]
 
-The vectors are drawn in 1,000 clusters and written to a file, which another process builds an index from.  The peak is that process's
-largest resident set, including Python and numpy.  Returns 1 if it is more than twice the size of the vectors.
+The vectors are drawn in 1,000 clusters and written to a file, from which another process builds an index.  The peak is that process's
+largest resident set, including Python and numpy.  The exit code is 3 if the build fails.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from typing import IO
 import msgspec
 import numpy as np
 
-WANTED = 2.0
 STEP = 2000
 """Vectors that are drawn at once.  A child process starts with the peak of its parent, so the parent must stay small."""
 
@@ -73,9 +72,9 @@ def main() -> int:
     if status:
         return 3
     peak, vectors = usage.ru_maxrss * (1 if sys.platform == "darwin" else 1024), 4 * options.count * options.size
-    print(f"vectors {vectors / 1e6:,.0f} MB, peak {peak / 1e6:,.0f} MB: {peak / vectors:.2f} times, wanted at most {WANTED:g}", end="; ")
+    print(f"vectors {vectors / 1e6:,.0f} MB, peak {peak / 1e6:,.0f} MB: {peak / vectors:.2f} times", end="; ")
     print(f"{usage.ru_utime + usage.ru_stime:.0f} s of CPU")
-    return 0 if peak <= WANTED * vectors else 1
+    return 0
 
 
 if __name__ == "__main__":

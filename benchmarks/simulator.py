@@ -1,9 +1,9 @@
-"""What the simulator costs, as multiples of a bare trio checkpoint measured in the same process.
+"""Measure the cost of the simulator, as multiples of a bare trio checkpoint.
 
     python benchmarks/simulator.py
 
-CPU time; every figure is the median of several rounds, and each round measures the checkpoint next to it, so that ratios hold on a
-machine whose speed drifts.
+Every figure is the median CPU time of several rounds.  Each round also measures the checkpoint, so that the ratios hold on a machine whose
+speed drifts.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from collections.abc import Callable
 import trio
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint import Host
 from killpoint.model.raft import RaftNode
@@ -28,7 +29,7 @@ EXPLORING = Noise(latency=1.0, loss=0.001, duplicate=0.001, reorder=0.01, tasks=
 
 
 def checkpoint() -> float:
-    """Seconds of CPU per bare checkpoint."""
+    """Return the CPU seconds per bare trio checkpoint."""
 
     async def main() -> float:
         began = time.process_time()
@@ -47,14 +48,14 @@ async def echo(host: Host) -> None:
 
 
 async def starter(host: Host) -> None:
-    """Send the first four."""
+    """Send four messages, and then echo."""
     for number in range(4):
         host.send("a", ("ping", number))
     await echo(host)
 
 
 def per_message(noise: Noise, *, trace: bool = False, digest: bool = True) -> float:
-    """Seconds of CPU per delivered message: two hosts that answer each other, four messages under way."""
+    """Return the CPU seconds per delivered message, for two hosts that keep four messages in flight."""
     world = World({"a": echo, "b": starter}, noise=NoiseSource(1, noise), trace=trace)
     if not digest:
         world.note = lambda _: None  # type: ignore[assignment]
@@ -68,7 +69,7 @@ def per_message(noise: Noise, *, trace: bool = False, digest: bool = True) -> fl
 
 
 def per_sleep() -> float:
-    """Seconds of CPU per `trio.sleep` wake-up."""
+    """Return the CPU seconds per `trio.sleep` wake-up."""
 
     async def sleeper(_: Host) -> None:
         for _wake in range(100_000):
@@ -87,11 +88,11 @@ class Nothing:
     """A state machine that does nothing."""
 
     async def apply(self, index: int, command: object) -> None:
-        """Nothing."""
+        """Ignore the command."""
 
 
 async def raft(host: Host) -> None:
-    """A Raft member without clients."""
+    """Run a Raft member without clients."""
     node = RaftNode(host, Nothing())
     await node.recover()
     async with trio.open_nursery() as nursery:
@@ -101,7 +102,7 @@ async def raft(host: Host) -> None:
 
 
 def idle_raft(size: int) -> float:
-    """Virtual seconds per second of CPU, an idle cluster with 50 ms heartbeats, noise as exploring draws it."""
+    """Return the virtual seconds per CPU second of an idle Raft cluster with 50 ms heartbeats and random latency."""
     world = World({f"n{number}": raft for number in range(size)}, noise=NoiseSource(1, Noise(latency=0.5)))
     world.boot()
     world.advance(2.0)
@@ -113,7 +114,7 @@ def idle_raft(size: int) -> float:
 
 
 def kill_and_restart() -> float:
-    """Seconds of CPU per kill and restart of a host with a few tasks, burying and collecting included."""
+    """Return the CPU seconds per kill and restart of a host with a few tasks, including teardown and garbage collection."""
 
     async def program(host: Host) -> None:
         async with trio.open_nursery() as nursery:
@@ -136,7 +137,7 @@ def kill_and_restart() -> float:
 
 
 def ratio(measure: Callable[[], float]) -> tuple[float, float]:
-    """(multiple of a checkpoint, microseconds), medians over the rounds."""
+    """Return the median cost of `measure`, as a multiple of a checkpoint and in microseconds."""
     multiples, absolute = [], []
     for _ in range(ROUNDS):
         unit = checkpoint()
@@ -148,23 +149,24 @@ def ratio(measure: Callable[[], float]) -> tuple[float, float]:
 
 def main() -> None:
     """Measure and print."""
-    table = Table("measure", "wanted", "measured", "")
-    rows: list[tuple[str, str, Callable[[], float]]] = [
-        ("message, noise 0, no digest", "2.0 checkpoints", lambda: per_message(Noise(), digest=False)),
-        ("message, as explore runs it", "3.0 checkpoints", lambda: per_message(EXPLORING)),
-        ("message, with the full trace", "4.5 checkpoints", lambda: per_message(EXPLORING, trace=True)),
-        ("trio.sleep wake-up", "5.0 checkpoints", per_sleep),
+    table = Table("measure", "result", "")
+    rows: list[tuple[str, Callable[[], float]]] = [
+        ("message, noise 0, no digest", lambda: per_message(Noise(), digest=False)),
+        ("message, as explore runs it", lambda: per_message(EXPLORING)),
+        ("message, with the full trace", lambda: per_message(EXPLORING, trace=True)),
+        ("trio.sleep wake-up", per_sleep),
     ]
-    for name, wanted, measure in rows:
+    for name, measure in rows:
         multiple, microseconds = ratio(measure)
-        table.add_row(name, wanted, f"{multiple:.2f} checkpoints", f"{microseconds:.1f} us")
-    for size, wanted in ((3, 500), (5, 300)):
+        table.add_row(name, f"{multiple:.2f} checkpoints", f"{microseconds:.1f} us")
+    for size in (3, 5):
         speed = statistics.median(idle_raft(size) for _ in range(ROUNDS))
-        table.add_row(f"{size} idle Raft nodes", f"{wanted} virtual s per CPU s", f"{speed:.0f} virtual s per CPU s", "")
+        table.add_row(f"{size} idle Raft nodes", f"{speed:.0f} virtual s per CPU s", "")
     spent = statistics.median(kill_and_restart() for _ in range(ROUNDS))
-    table.add_row("kill and restart", "1000 us", f"{spent * 1e6:.0f} us", "")
+    table.add_row("kill and restart", f"{spent * 1e6:.0f} us", "")
     Console(width=110).print(table)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main()

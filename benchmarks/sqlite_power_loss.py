@@ -1,12 +1,13 @@
-"""Real SQLite on the simulated disk, under power losses: what its documentation calls safe loses nothing, and what it calls unsafe does.
+"""Check that real SQLite on the simulated disk loses data in exactly the modes that its documentation calls unsafe.
 
     python benchmarks/sqlite_power_loss.py [--losses 300] [--transactions 40] [--processes 2]
 
-For each journal mode and synchronous setting a program commits transactions and says so after each; at a random disk operation the
-machine loses power, of what was not synced the disk keeps a random half, and the program opens its database again.  In every other run
-the program was killed before, at such an operation, and a second one went on where it had stopped.  *Lost* are losses
-of power after which an acknowledged transaction was gone, *corrupt* those after which SQLite's own check found the file damaged.  Nothing
-depends on the machine.
+For each journal mode and synchronous setting, a program commits and acknowledges transactions.  The machine loses power at a random disk
+operation, keeps a random half of the unsynced data, and reopens the database.  In every other run the program is also killed and restarted
+once before that.
+
+*Lost* counts the power losses after which an acknowledged transaction was missing.  *Corrupt* counts those after which SQLite's integrity
+check failed.  The results do not depend on the machine.
 """
 
 from __future__ import annotations
@@ -43,11 +44,11 @@ DOCUMENTED = {
         [(journal, synchronous) for journal in ("MEMORY", "OFF") for synchronous in ("EXTRA", "FULL", "NORMAL", "OFF")], UNSAFE
     ),
 }
-"""What sqlite.org says of each (pragma.html#pragma_synchronous, howtocorrupt.html, wal.html)."""
+"""The guarantee of each mode according to sqlite.org (pragma.html#pragma_synchronous, howtocorrupt.html, wal.html)."""
 
 
 class Count(msgspec.Struct):
-    """One mode: power losses, after how many of them something was lost or corrupt, and how many transactions were lost."""
+    """The results of one mode: power losses, those that lost data, those that corrupted the file, and the transactions lost in total."""
 
     losses: int = 0
     lost: int = 0
@@ -56,7 +57,7 @@ class Count(msgspec.Struct):
 
 
 def program(journal: str, synchronous: str, transactions: int, lives: int) -> object:
-    """Commits, and says so, in so many lives; after them looks what is there."""
+    """Return a host program that commits transactions in its first `lives` incarnations, and then inspects the database."""
 
     async def main(host: Host) -> None:
         if host.incarnation > lives:
@@ -82,7 +83,7 @@ def program(journal: str, synchronous: str, transactions: int, lives: int) -> ob
 
 
 def _found() -> dict[str, object]:
-    """How many transactions are there, and whether the file is whole."""
+    """Return the number of committed transactions, and whether the database passes the integrity check."""
     try:
         connection = sqlite.connect("/var/lib/app.db")
         whole = connection.execute("PRAGMA integrity_check").get == "ok"
@@ -94,7 +95,7 @@ def _found() -> dict[str, object]:
 
 
 def torture(journal: str, synchronous: str, losses: int, transactions: int) -> Count:
-    """Lose power so often, each time in a world of its own."""
+    """Simulate `losses` power losses, each in a new world, and count the damage."""
     count = Count()
     for number in range(losses):
         random = Random(f"{journal} {synchronous} {number}")
@@ -118,7 +119,7 @@ def torture(journal: str, synchronous: str, losses: int, transactions: int) -> C
             world.advance(0.1)
         machine.arm(Armed(1, "disk", None, "", random.randrange(1, 14 * transactions), strike))
         world.advance(2.0)
-        if machine.incarnation == lives:  # it was done before the moment came
+        if machine.incarnation == lives:  # the program finished before the fault fired
             strike()
             world.advance(2.0)
         acknowledged, found = seen.get("acknowledged", 0), machine.observed.get("found", 0)
@@ -134,7 +135,7 @@ def torture(journal: str, synchronous: str, losses: int, transactions: int) -> C
 
 
 def holds(said: str, count: Count) -> bool:
-    """True if a mode did what is documented; of what is unsafe that it was caught."""
+    """Return True if a mode behaved as documented.  A mode that is documented as unsafe must show damage."""
     if said == SAFE:
         return not count.lost and not count.corrupt
     if said == RARELY:
@@ -145,7 +146,7 @@ def holds(said: str, count: Count) -> bool:
 
 
 def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> str:
-    """The whole document."""
+    """Return the Markdown page with the results."""
     rows = [
         f"| `{mode[0]}` | `{mode[1]}` | {DOCUMENTED[mode]} | {count.lost} | {count.corrupt} | {count.transactions} |"
         for mode, count in counts.items()
@@ -177,7 +178,7 @@ def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> s
 
 
 def main() -> int:
-    """Torture every mode, and write the page."""
+    """Test every mode and write the page.  Return 1 if a mode did not behave as documented."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--losses", type=int, default=300)
     parser.add_argument("--transactions", type=int, default=40)

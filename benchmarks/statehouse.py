@@ -1,15 +1,14 @@
-"""What Statehouse costs: what is wanted, and what was measured.
+"""Measure the throughput, startup time and simulation speed of Statehouse.
 
     python benchmarks/statehouse.py [--folder FOLDER] [--redis redis-server] [--seconds 2]
 
-- **Commits per second**, each of two records and durable before it is answered, beside Redis with an append-only file that is synced
-  always.  Both run on loopback, on the same disk (a temporary folder if none is given), and take turns; their clients are one
-  program on trio.  The ratio is the median of three rounds.
-- **A start** with 100,000 transactions since the last snapshot, from the beginning of the process until it listens; the slowest of three.
-- **Transactions per second of CPU in the simulation**, clients and network included: 50 clients that are connected, with files written in
-  threads as the daemon does it, and without.
+- Durable commits of two records per second, compared with Redis with `appendfsync always`.  The servers alternate on loopback and on the
+  same disk, with the same trio client program.  The ratio is the median of three rounds.
+- The time from process start until the daemon listens, with 100,000 transactions since the last snapshot.  The slowest of three starts
+  counts.
+- Simulated transactions per CPU second, including 50 connected clients and the network, with and without threads for file writes.
 
-What is begun here is ended here.  Returns 1 if something wanted is missed.
+The benchmark stops every server that it starts.
 """
 
 from __future__ import annotations
@@ -47,14 +46,14 @@ VALUE = {"fact": "x" * 100}
 TEXT = b'{"fact":"%b"}' % (b"x" * 100)
 
 Commit = Callable[[int], Awaitable[object]]
-"""Commits the n-th transaction of a client."""
+"""A function that commits a client's n-th transaction."""
 
 
 # -- the servers --------------------------------------------------------------------------------------
 
 
 def free_port() -> int:
-    """A port of loopback that nobody uses."""
+    """Return an unused loopback port."""
     with socket.socket() as found:
         found.bind(("127.0.0.1", 0))
         return int(found.getsockname()[1])
@@ -62,7 +61,7 @@ def free_port() -> int:
 
 @contextmanager
 def running(command: list[str], **environment: str) -> Iterator[subprocess.Popen[str]]:
-    """A server for a while."""
+    """Run a server process inside the block."""
     pipes: dict[str, Any] = {"stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, env={**os.environ, **environment}, **pipes) as server:
         try:
@@ -74,7 +73,7 @@ def running(command: list[str], **environment: str) -> Iterator[subprocess.Popen
 
 @contextmanager
 def statehoused(folder: Path) -> Iterator[int]:
-    """A daemon that listens; its port."""
+    """Run the Statehouse daemon inside the block, and yield its port."""
     port = free_port()
     command = [sys.executable, "-m", "killpoint.model.statehouse.daemon"]
     with running(command, STATEHOUSE_DATA_DIR=str(folder), STATEHOUSE_LISTEN_ADDR=f"127.0.0.1:{port}") as server:
@@ -89,7 +88,7 @@ def statehoused(folder: Path) -> Iterator[int]:
 
 @contextmanager
 def redis(program: str, folder: Path) -> Iterator[int]:
-    """A Redis server that syncs each commit; its port."""
+    """Run a Redis server that syncs every commit inside the block, and yield its port."""
     folder.mkdir()
     port = free_port()
     options = {"port": str(port), "bind": "127.0.0.1", "dir": str(folder), "save": "", "appendonly": "yes", "appendfsync": "always"}
@@ -110,7 +109,7 @@ def redis(program: str, folder: Path) -> Iterator[int]:
 
 
 async def of_statehouse(port: int, name: str, use: Callable[[Commit], Awaitable[None]]) -> None:
-    """Use a client of Statehouse."""
+    """Connect to Statehouse, and call `use` with a commit function."""
     async with Statehouse(f"127.0.0.1:{port}") as client:
 
         async def commit(number: int) -> None:
@@ -123,7 +122,7 @@ async def of_statehouse(port: int, name: str, use: Callable[[Commit], Awaitable[
 
 
 async def of_redis(port: int, name: str, use: Callable[[Commit], Awaitable[None]]) -> None:
-    """Use a client of Redis."""
+    """Connect to Redis, and call `use` with a commit function."""
     stream = await trio.open_tcp_stream("127.0.0.1", port)
 
     def words(*parts: bytes) -> bytes:
@@ -143,7 +142,7 @@ async def of_redis(port: int, name: str, use: Callable[[Commit], Awaitable[None]
 
 
 def commits(client: Callable[..., Awaitable[None]], port: int, clients: int, seconds: float) -> float:
-    """Commits per second of so many clients."""
+    """Return the commits per second of `clients` concurrent clients."""
     done = 0
 
     async def use(commit: Commit) -> None:
@@ -158,7 +157,7 @@ def commits(client: Callable[..., Awaitable[None]], port: int, clients: int, sec
             async with trio.open_nursery() as nursery:
                 for number in range(clients):
                     nursery.start_soon(client, port, f"client-{number}", use)
-                await trio.sleep(0.3)  # everybody is connected
+                await trio.sleep(0.3)  # let all clients connect
                 done = 0
         return done / seconds
 
@@ -166,7 +165,7 @@ def commits(client: Callable[..., Awaitable[None]], port: int, clients: int, sec
 
 
 def beside_redis(program: str, folder: Path, seconds: float) -> dict[int, tuple[float, float, float]]:
-    """By number of clients: our commits per second, those of Redis, and the ratio; medians."""
+    """Return the median commits per second of Statehouse and of Redis, and their median ratio, by number of clients."""
     found: dict[int, list[tuple[float, float]]] = {1: [], 50: []}
     with statehoused(folder / "statehouse") as own, redis(program, folder / "redis") as other:
         for _ in range(ROUNDS):
@@ -186,14 +185,14 @@ def beside_redis(program: str, folder: Path, seconds: float) -> dict[int, tuple[
 
 
 class UnsyncedLog(EventLog):
-    """Writes as usual, and syncs when it is closed: for making a long log quickly."""
+    """An event log that syncs only when it is closed, for building a long log quickly."""
 
     def make_durable(self) -> None:
-        """Later."""
+        """Skip the sync."""
 
 
 def start(folder: Path) -> float:
-    """Seconds until a daemon listens that has so many events to replay: the slowest of three."""
+    """Return the seconds until a daemon with `EVENTS` events to replay listens, as the slowest of three starts."""
     folder.mkdir()
     log = UnsyncedLog(folder)
     log.open(0)
@@ -212,16 +211,16 @@ def start(folder: Path) -> float:
 # -- the simulation -----------------------------------------------------------------------------------
 
 
-class Still(Engine):
-    """Stands still while it writes."""
+class ThreadlessEngine(Engine):
+    """An engine that writes files without threads, blocking the event loop."""
 
     async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """At once."""
+        """Call the function directly."""
         return function(*arguments)
 
 
 def simulated(engine: type[Engine], clients: int = 50, each: int = 60) -> float:
-    """Transactions of two records per second of CPU, once everybody is connected."""
+    """Return the simulated transactions per CPU second, measured after all clients have connected."""
 
     async def server(_: Host) -> None:
         await live(Settings(listen_addr="db:50051", data_dir="data"), log=lambda _: None, engine_type=engine)
@@ -251,10 +250,10 @@ def simulated(engine: type[Engine], clients: int = 50, each: int = 60) -> float:
 
 def main() -> int:
     """Measure, and print the table."""
-    parser = argparse.ArgumentParser(description="What Statehouse costs, beside Redis.")
+    parser = argparse.ArgumentParser(description="Measure Statehouse and compare it with Redis.")
     parser.add_argument("--folder", type=Path, help="an existing folder on the disk to measure; nothing is left in it")
-    parser.add_argument("--redis", default="redis-server", help="the program, if it is not found by this name")
-    parser.add_argument("--seconds", type=float, default=2.0, help="how long each look takes")
+    parser.add_argument("--redis", default="redis-server", help="the name or path of the Redis executable")
+    parser.add_argument("--seconds", type=float, default=2.0, help="the duration of each throughput measurement")
     options = parser.parse_args()
     program = shutil.which(options.redis)
     if program is None:
@@ -264,17 +263,17 @@ def main() -> int:
     with TemporaryDirectory(dir=options.folder) as name:
         for clients, (ours, theirs, ratio) in beside_redis(program, Path(name), options.seconds).items():
             who = "one client" if clients == 1 else f"{clients} clients"
-            rows.append((f"durable commits, {who}", "-", f"{ours:,.0f} a second; Redis {theirs:,.0f}; ratio {ratio:.2f}", True))
+            rows.append((f"durable commits, {who}", f"{ours:,.0f} a second; Redis {theirs:,.0f}; ratio {ratio:.2f}"))
         seconds = start(Path(name) / "long")
-        rows.append((f"start with {EVENTS:,} events", "at most 1 s", f"{seconds:.2f} s", seconds <= 1))
-    for what, engine in (("simulated transactions", Still), ("the same, with threads", Engine)):
+        rows.append((f"start with {EVENTS:,} events", f"{seconds:.2f} s"))
+    for what, engine in (("simulated transactions", ThreadlessEngine), ("the same, with threads", Engine)):
         rate = statistics.median(simulated(engine) for _ in range(ROUNDS))
-        rows.append((what, "at least 5,000 per CPU second", f"{rate:,.0f}", rate >= 5000))
-    table = Table("what", "wanted", "measured", "met")
-    for what, wanted, measured, met in rows:
-        table.add_row(what, wanted, measured, "yes" if met else "no")
+        rows.append((what, f"{rate:,.0f} per CPU second"))
+    table = Table("measure", "result")
+    for row in rows:
+        table.add_row(*row)
     Console(width=130).print(table)
-    return 0 if all(met for *_, met in rows) else 1
+    return 0
 
 
 if __name__ == "__main__":

@@ -1,18 +1,17 @@
-"""How fast exploring finds the planted bugs, and how small it makes them: the table of docs/track-record.md.
+"""Measure how fast exploration finds the planted bugs and how far it shrinks them, for docs/track-record.md.
 
     python benchmarks/track_record.py [--scenario NAME]... [--seeds 10] [--shrink N] [--seconds 300] [--minutes M] [--page] [MUTANT ...]
 
-Without names it takes all mutants of all installed scenarios and of the guide's examples (`guide_mutants.py`).  That is hours of work, so
-it can be done in pieces.  Each hunt is a mutant under one seed, and is written to the folder `--keep` when it has found something, and
-again when that has been shrunk.  Ctrl-C, `--minutes` and a crash lose no more than the hunts in progress, and the same command goes on from
-there; other names, scenarios and seeds add to the same table.  It is printed each time, from all that the folder has, and says what is
-missing.  `--page` writes it into the document, too.
+By default it covers all mutants of all installed scenarios and of the guide's examples (`guide_mutants.py`).  That takes hours, so the work
+can be resumed.  A *hunt* is the search for one mutant under one seed.  Its result is saved in the folder `--keep` after the search and
+again after shrinking, so an interruption loses only the hunts in progress.  Each invocation prints the table for everything in that folder,
+and `--page` also writes it to the document.
 
-What a generator was tuned on says little about what it will find.  So the table has two halves: the mutants at which somebody looked
-while tuning, listed in `TUNED`, and all others.  Whoever tunes with another one adds it there.
+Results on the bugs that the generator was tuned on say little about new bugs.  So the table lists the mutants in `TUNED` separately.  If
+you tune with another mutant, add it there.
 
-Seconds are of CPU, on one core.  Shrinking has the same minute as in `killpoint explore`, and its results are kept in the subfolder
-`shrunk`, for `killpoint replay`.  Systems without a planted bug are explored as well, and must survive.
+Seconds are CPU time on one core.  Shrinking has the same time limit as in `killpoint explore`, and saves its schedules in the subfolder
+`shrunk`.  Systems without a planted bug are explored too, and a failure in one makes the exit code 1.
 """
 
 from __future__ import annotations
@@ -80,18 +79,17 @@ TUNED = {
     "guide-jobs": ("only-last-request-remembered",),
     "guide-service": ("start-not-synced", "written-in-place"),
 }
-"""By scenario: the mutants that the generator was tuned with."""
+"""The mutants that the generator was tuned with, by scenario."""
 
 Mutants: TypeAlias = dict[str, dict[str, int]]
-"""By scenario and mutant: the number of actions of the minimal trigger."""
+"""The number of actions of each mutant's minimal trigger, by scenario and mutant."""
 
 
 class Hunt(msgspec.Struct):
-    """One mutant under one seed, or the system itself (`mutant` None).
+    """The search for one mutant under one seed.  `mutant` is None for the system without a planted bug.
 
-    `found` is the property that failed, empty if none did within the limits.  `shrunk` says whether the figures behind it count: the
-    actions and decisions of noise that were left, and the runs and seconds of CPU that it took.  `code` tells versions of the product
-    apart.
+    `found` is the name of the failed property, or empty if none failed within the limits.  The fields after `shrunk` are valid only if it
+    is True.  `code` is a digest of Killpoint's source.
     """
 
     scenario: str
@@ -109,12 +107,12 @@ class Hunt(msgspec.Struct):
 
     @property
     def done(self) -> bool:
-        """Whether there is nothing left to do."""
+        """True if nothing was found, or if the failure has been shrunk."""
         return not self.found or self.shrunk
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """When a hunt gives up: after so many schedules, or seconds of CPU."""
+    """The maximum number of schedules and of CPU seconds for one hunt."""
 
     examples: int
     seconds: float
@@ -123,53 +121,53 @@ class Limits(msgspec.Struct, frozen=True):
 # -- one hunt -----------------------------------------------------------------------------------------
 
 
-def hunt(kept: Path, wanted: Hunt, limits: Limits, *, shrinks: bool, again: bool) -> Hunt:
-    """Explore until the first failure, then shrink it if that is asked for; what was done before is taken from the file.
+def hunt(kept: Path, job: Hunt, limits: Limits, *, shrinks: bool, again: bool) -> Hunt:
+    """Explore until the first failure, and shrink it if `shrinks` is set.  Reuse the results saved in the file `kept`.
 
-    `again` shrinks once more.
+    With `again`, repeat the shrinking even if its result is saved.
     """
-    scenario, mutant = subject(wanted, kept.parent / "programs")
-    result = before(kept)
+    scenario, mutant = subject(job, kept.parent / "programs")
+    result = load(kept)
     record: Record | None = None
     if result is None or not enough(result, limits):
-        result, record = explored(scenario, mutant, wanted, limits)
+        result, record = explored(scenario, mutant, job, limits)
         write_whole(kept, [msgspec.json.encode(result), b"\n"])
     if result.found and shrinks and (again or not result.shrunk):
-        # The n-th schedule of a seed is always the same.
+        # Schedule n of a seed is always the same, so it can be regenerated.
         record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=mutant), scenario)
         if record.failure is None:
-            raise RuntimeError(f"{kept} is of other code: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
+            raise RuntimeError(f"{kept} was made by other code: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
         began = time.process_time()
         smaller = Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink()
         result.shrink_seconds = time.process_time() - began
         codec.write(kept.parent / "shrunk" / kept.name, smaller.schedule.replace(scenario=reference_to(scenario)))
         result.shrunk, result.actions, result.shrink_runs = True, smaller.actions, smaller.runs
-        result.overrides = len(smaller.schedule.overrides) + bool(smaller.schedule.noise)  # what is drawn counts as one
+        result.overrides = len(smaller.schedule.overrides) + bool(smaller.schedule.noise)  # random noise counts as one
         write_whole(kept, [msgspec.json.encode(result), b"\n"])
     return result
 
 
-def subject(wanted: Hunt, folder: Path) -> tuple[type[Scenario], str | None]:
-    """The scenario to explore, and the mutant to plant in it.  An example of the guide is written to `folder` with its bug in it."""
-    if wanted.scenario in EXAMPLES:
-        return EXAMPLES[wanted.scenario].load(wanted.mutant, folder), None
-    return find_scenario(wanted.scenario), wanted.mutant
+def subject(job: Hunt, folder: Path) -> tuple[type[Scenario], str | None]:
+    """Return the scenario and the mutant to plant.  An example of the guide is written to `folder` with its bug already in it."""
+    if job.scenario in EXAMPLES:
+        return EXAMPLES[job.scenario].load(job.mutant, folder), None
+    return find_scenario(job.scenario), job.mutant
 
 
-def before(kept: Path) -> Hunt | None:
-    """What this hunt came to when it was last done, if it was."""
+def load(kept: Path) -> Hunt | None:
+    """Return the saved result of a hunt, or None."""
     return msgspec.json.decode(kept.read_bytes(), type=Hunt) if kept.exists() else None
 
 
 def enough(result: Hunt, limits: Limits) -> bool:
-    """Whether a hunt has an answer within these limits: one that gave up sooner has none."""
+    """Return True if a saved hunt found a failure or reached these limits."""
     return bool(result.found) or result.schedules >= limits.examples or result.seconds >= limits.seconds
 
 
-def explored(scenario: type[Scenario], mutant: str | None, wanted: Hunt, limits: Limits) -> tuple[Hunt, Record | None]:
+def explored(scenario: type[Scenario], mutant: str | None, job: Hunt, limits: Limits) -> tuple[Hunt, Record | None]:
     """Explore until the first failure."""
-    result = Hunt(wanted.scenario, wanted.mutant, wanted.seed, code())
-    crossings(scenario)  # once for all hunts of a process
+    result = Hunt(job.scenario, job.mutant, job.seed, code())
+    crossings(scenario)  # calibrate outside the measured time
     began = time.process_time()
 
     def count(_number: int, _record: Record) -> None:
@@ -178,7 +176,7 @@ def explored(scenario: type[Scenario], mutant: str | None, wanted: Hunt, limits:
     def late() -> bool:
         return time.process_time() - began >= limits.seconds
 
-    record = search(scenario, seed=wanted.seed, examples=limits.examples, mutant=mutant, each=count, stop=late)
+    record = search(scenario, seed=job.seed, examples=limits.examples, mutant=mutant, each=count, stop=late)
     result.seconds = time.process_time() - began
     if record is not None and record.failure is not None:
         result.found = record.failure.name
@@ -186,7 +184,7 @@ def explored(scenario: type[Scenario], mutant: str | None, wanted: Hunt, limits:
 
 
 def code() -> str:
-    """A digest of everything that a run depends on."""
+    """Return a digest of the source files that a run depends on."""
     digest = hashlib.sha256()
     for folder in ("explore", "model", "properties", "sim"):
         for path in sorted((ROOT / folder).rglob("*.py")):
@@ -197,19 +195,19 @@ def code() -> str:
 # -- all of them --------------------------------------------------------------------------------------
 
 
-def carry_out(pending: Sequence[Hunt], keep: Path, limits: Limits, options: argparse.Namespace, end: float) -> None:
-    """Do these hunts; none begins after `end`, on the monotonic clock."""
+def run_hunts(pending: Sequence[Hunt], keep: Path, limits: Limits, options: argparse.Namespace, end: float) -> None:
+    """Run the pending hunts in a process pool.  Start none after the monotonic time `end`."""
     todo = iter(pending)
     running: dict[Future[Hunt], Hunt] = {}
     with ProcessPoolExecutor(options.processes) as pool, Progress(console=Console(stderr=True)) as progress:
         task = progress.add_task("hunting", total=len(pending))
         try:
             while True:
-                # Only as many as can run: whoever interrupts waits for these.
-                while len(running) < options.processes and time.monotonic() < end and (wanted := next(todo, None)) is not None:
-                    shrinks = wanted.seed < options.shrink
-                    submitted = pool.submit(hunt, file_of(keep, wanted), wanted, limits, shrinks=shrinks, again=options.shrink_again)
-                    running[submitted] = wanted
+                # Submit no more than can run, so that an interruption has no queue to wait for.
+                while len(running) < options.processes and time.monotonic() < end and (job := next(todo, None)) is not None:
+                    shrinks = job.seed < options.shrink
+                    submitted = pool.submit(hunt, file_of(keep, job), job, limits, shrinks=shrinks, again=options.shrink_again)
+                    running[submitted] = job
                 if not running:
                     return
                 for future in wait(running, return_when=FIRST_COMPLETED).done:
@@ -220,14 +218,14 @@ def carry_out(pending: Sequence[Hunt], keep: Path, limits: Limits, options: argp
             pool.shutdown(wait=False, cancel_futures=True)
 
 
-def file_of(keep: Path, wanted: Hunt) -> Path:
-    """Where a hunt is kept."""
-    return keep / f"{wanted.scenario}-{wanted.mutant or 'unmutated'}-{wanted.seed}.json"
+def file_of(keep: Path, job: Hunt) -> Path:
+    """Return the path of a hunt's result file."""
+    return keep / f"{job.scenario}-{job.mutant or 'unmutated'}-{job.seed}.json"
 
 
 def all_of(keep: Path) -> list[Hunt]:
-    """Every hunt that is kept, sorted."""
-    found = [hunt for path in sorted(keep.glob("*.json")) if (hunt := before(path)) is not None]
+    """Return all saved hunts, sorted."""
+    found = [hunt for path in sorted(keep.glob("*.json")) if (hunt := load(path)) is not None]
     return sorted(found, key=lambda hunt: (hunt.scenario, hunt.mutant or "", hunt.seed))
 
 
@@ -240,7 +238,7 @@ HEAD = (
 
 
 def row(scenario: str, mutant: str, hunts: Sequence[Hunt], minimal: int) -> str:
-    """One line of the table; a hunt that found nothing counts with all that it spent."""
+    """Return the table row of one mutant.  A hunt that found nothing counts with its full cost."""
     name = f"| {scenario} | `{mutant}` |"
     if not hunts:
         return f"{name} not hunted yet | | | | | | {minimal} | |"
@@ -257,7 +255,7 @@ def row(scenario: str, mutant: str, hunts: Sequence[Hunt], minimal: int) -> str:
 
 
 def half(scenarios: Mutants, hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[str]:
-    """The table of the mutants that were used for tuning, or of those that were not, and its sum."""
+    """Yield the table and summary of the mutants that were used for tuning, or of the others."""
     rows, medians, seeds, successes = [], [], 0, 0
     for name, mutants in scenarios.items():
         for mutant, minimal in sorted(mutants.items()):
@@ -273,7 +271,7 @@ def half(scenarios: Mutants, hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[
 
 
 def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
-    """The table that sums up shrinking; it names every find and mutant that misses an aim."""
+    """Yield the table that summarizes shrinking.  It names the failures that stayed large or noisy."""
     shrunk = [hunt for hunt in hunts if hunt.shrunk and hunt.scenario in scenarios]
     if not shrunk:
         yield "Nothing has been shrunk yet."
@@ -297,7 +295,7 @@ def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
 
 
 def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
-    """What became of the systems without a planted bug."""
+    """Yield one line for each system without a planted bug."""
     for name in scenarios:
         own = [hunt for hunt in hunts if hunt.scenario == name and hunt.mutant is None]
         alarms = sorted({f"{hunt.found} (seed {hunt.seed}, schedule {hunt.schedules - 1})" for hunt in own if hunt.found})
@@ -306,7 +304,7 @@ def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
 
 
 def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits) -> str:
-    """The whole document."""
+    """Return the Markdown page with the results."""
     others = sum(hunt.code != code() for hunt in hunts)
     planted = [hunt for hunt in hunts if hunt.mutant is not None]
     lines = [
@@ -344,7 +342,7 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits) -> str:
 
 
 def catalog() -> tuple[Mutants, dict[str, str]]:
-    """All mutants that can be hunted, and the reason for each installed scenario that cannot be loaded."""
+    """Return all available mutants, and the error of each installed scenario that cannot be loaded."""
     scenarios, missing = installed()
     bundled = {name: {mutant: scenario.mutant(mutant).minimal for mutant in scenario.mutants} for name, scenario in scenarios.items()}
     guide = {name: {mutant: bug.minimal for mutant, bug in example.mutants.items()} for name, example in EXAMPLES.items()}
@@ -352,18 +350,18 @@ def catalog() -> tuple[Mutants, dict[str, str]]:
 
 
 def main() -> int:
-    """Hunt, and show the table."""
+    """Run the pending hunts, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--scenario", action="append", help="only of this scenario; may be given several times (default: all)")
     parser.add_argument("--seeds", type=int, default=10)
-    parser.add_argument("--shrink", type=int, default=10, metavar="N", help="shrink what the first N seeds find, which takes longest")
-    parser.add_argument("--examples", type=int, default=10_000, help="schedules at most, per seed")
-    parser.add_argument("--seconds", type=float, default=300.0, help="of CPU at most, per seed")
+    parser.add_argument("--shrink", type=int, default=10, metavar="N", help="shrink only the failures of the first N seeds")
+    parser.add_argument("--examples", type=int, default=10_000, help="maximum schedules per seed")
+    parser.add_argument("--seconds", type=float, default=300.0, help="maximum CPU seconds per seed")
     parser.add_argument("--clean", type=int, default=1000, help="schedules of systems without a planted bug, per seed")
-    parser.add_argument("--minutes", type=float, help="begin no hunt after so many minutes")
+    parser.add_argument("--minutes", type=float, help="start no new search after this many minutes")
     parser.add_argument("--processes", type=int, default=2)
-    parser.add_argument("--keep", type=Path, default=ROOT / ".killpoint" / "track-record", help="where hunts are kept")
-    parser.add_argument("--shrink-again", action="store_true", help="shrink what was found before once more: to measure another shrinker")
+    parser.add_argument("--keep", type=Path, default=ROOT / ".killpoint" / "track-record", help="the folder for results")
+    parser.add_argument("--shrink-again", action="store_true", help="shrink saved failures again, to measure a changed shrinker")
     parser.add_argument("--page", action="store_true", help=f"write {PAGE.relative_to(ROOT)}")
     parser.add_argument("mutants", nargs="*", help="only these (default: all, and the systems without one)")
     options = parser.parse_args()
@@ -377,7 +375,7 @@ def main() -> int:
         allowed = Limits(options.clean, float("inf")) if clean else limits
         pending = [
             Hunt(name, mutant, seed)
-            for seed in range(options.seeds)  # every mutant once before any is hunted twice: a piece says something of all
+            for seed in range(options.seeds)  # seeds first, so that a partial run covers every mutant
             for name, mutants in scenarios.items()
             if name in (options.scenario or scenarios)
             for mutant in ([None] if clean else sorted(mutants))
@@ -385,12 +383,12 @@ def main() -> int:
         ]
         kept = {(hunt.scenario, hunt.mutant, hunt.seed): hunt for hunt in all_of(options.keep)}
         left = []
-        for wanted in pending:
-            old = kept.get((wanted.scenario, wanted.mutant, wanted.seed))
-            shrunk = old is not None and (old.done or wanted.seed >= options.shrink)
+        for job in pending:
+            old = kept.get((job.scenario, job.mutant, job.seed))
+            shrunk = old is not None and (old.done or job.seed >= options.shrink)
             if old is None or not shrunk or not enough(old, allowed) or (options.shrink_again and old.found):
-                left.append(wanted)
-        carry_out(left, options.keep, allowed, options, end)
+                left.append(job)
+        run_hunts(left, options.keep, allowed, options, end)
     hunts = all_of(options.keep)
     text = page(scenarios, hunts, limits)
     print(text)

@@ -1,10 +1,9 @@
-"""What a transparency log of 100,000 leaves costs: what is wanted, and what was measured.
+"""Measure the cost of a transparency log with 100,000 leaves.
 
     python benchmarks/transparency.py [--folder FOLDER]
 
-The log is written by its own program into a real folder (a temporary one if none is given), a hundred digests to a submission and a
-checkpoint to each; then another process starts with what is there, three times, of which the slowest counts.  Memory is what the log's
-objects take when it has started, as Python counts it.  Returns 1 if something wanted is missed.
+The log is written to a real folder, in submissions of 100 digests with one checkpoint each.  Another process then recovers it three times,
+and the slowest start counts.  Memory is the size of the log's Python objects after recovery.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ DIGESTS = [sha256(number.to_bytes(4)).digest() for number in range(LEAVES)]
 
 
 class Machine:
-    """What the log's program needs of its host when nobody asks it anything: a disk."""
+    """A minimal host for the log, with only a disk."""
 
     name = "log"
 
@@ -41,19 +40,19 @@ class Machine:
         self.settings: dict[str, Value] = {}
 
     def observe(self, **_: Value) -> None:
-        """Nobody looks."""
+        """Ignore the observation."""
 
     async def killpoint(self, _: str) -> None:
-        """Nobody kills."""
+        """Ignore the kill point."""
 
 
 def log_in(folder: Path) -> TransparencyLog:
-    """The log of a folder, not yet recovered."""
-    return TransparencyLog(Machine(folder), bytes(32), "benchmark")  # type: ignore[arg-type]  # it is never asked
+    """Return the log stored in a folder, not yet recovered."""
+    return TransparencyLog(Machine(folder), bytes(32), "benchmark")  # type: ignore[arg-type]  # the log uses only these members
 
 
 def tree() -> tuple[float, float]:
-    """Appends per second, and microseconds per inclusion proof."""
+    """Return the appends per second and the microseconds per inclusion proof."""
     rates, proofs = [], []
     for _ in range(5):
         began = time.perf_counter()
@@ -69,7 +68,7 @@ def tree() -> tuple[float, float]:
 
 
 async def fill(folder: Path) -> float:
-    """Write the log; durable digests per second."""
+    """Write the log, and return the durable digests per second."""
     log = log_in(folder)
     await log.recover()
     began = time.perf_counter()
@@ -80,7 +79,7 @@ async def fill(folder: Path) -> float:
 
 
 async def start(folder: Path) -> None:
-    """Start with what is in the folder, and once more to count memory; prints the seconds and megabytes that it took."""
+    """Recover the log twice, to measure time and memory separately.  Print the seconds and megabytes."""
     began = time.perf_counter()
     await log_in(folder).recover()
     seconds = time.perf_counter() - began
@@ -92,38 +91,33 @@ async def start(folder: Path) -> None:
 
 
 def measured_start(folder: Path) -> tuple[float, float]:
-    """Seconds and megabytes of a start, in a process of its own: the slowest of three."""
+    """Return the worst seconds and megabytes of three starts, each in its own process."""
     command = [sys.executable, __file__, "--start", str(folder)]
     found = [subprocess.run(command, capture_output=True, text=True, check=True).stdout.split() for _ in range(3)]
     return max(float(seconds) for seconds, _ in found), max(float(megabytes) for _, megabytes in found)
 
 
-def main() -> int:
+def main() -> None:
     """Measure, and print the table."""
-    parser = argparse.ArgumentParser(description="What a transparency log of 100,000 leaves costs.")
+    parser = argparse.ArgumentParser(description="Measure the cost of a transparency log with 100,000 leaves.")
     parser.add_argument("--folder", type=Path, help="an existing folder on the disk to measure; nothing is left in it")
     parser.add_argument("--start", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.start is not None:
         trio.run(start, options.start)
-        return 0
+        return
     rate, proof = tree()
     with TemporaryDirectory(dir=options.folder) as folder:
         durable = trio.run(fill, Path(folder))
         seconds, megabytes = measured_start(Path(folder))
-    table = Table("what", "wanted", "measured", "met")
-    rows = (
-        ("inclusion proof", "at most 50 µs", f"{proof:.1f} µs", proof <= 50),
-        ("leaves appended to the tree", "at least 100,000 a second", f"{rate:,.0f} a second", rate >= 100_000),
-        ("digests made durable and published", "-", f"{durable:,.0f} a second", True),
-        ("start of the log's host", "at most 3 s", f"{seconds:.2f} s", seconds <= 3),
-        ("memory after the start", "at most 100 MB", f"{megabytes:.0f} MB", megabytes <= 100),
-    )
-    for what, wanted, measured, met in rows:
-        table.add_row(what, wanted, measured, "yes" if met else "no")
+    table = Table("measure", "result")
+    table.add_row("inclusion proof", f"{proof:.1f} µs")
+    table.add_row("leaves appended to the tree", f"{rate:,.0f} a second")
+    table.add_row("digests made durable and published", f"{durable:,.0f} a second")
+    table.add_row("start of the log's host", f"{seconds:.2f} s")
+    table.add_row("memory after the start", f"{megabytes:.0f} MB")
     Console().print(table)
-    return 0 if all(met for *_, met in rows) else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,10 +1,9 @@
-"""How fast a segmented write-ahead log is recovered, and in how much memory.
+"""Measure the recovery speed and memory of the segmented write-ahead log.
 
     python benchmarks/wal.py [FOLDER]
 
-Recovery is opening the log, which checks everything, and reading all records.  Each figure is the median of five, in seconds of CPU of one
-process; the peak of memory is that of a process that recovers 2 GB.  The logs are written below FOLDER (the system's folder for temporary
-files unless given) and removed.
+Recovery opens the log, which verifies it, and reads all records.  Each time is the median CPU time of five recoveries.  Peak memory is
+measured on a 2 GB log.  The logs are written below FOLDER (default: the temporary folder) and then removed.
 """
 
 from __future__ import annotations
@@ -20,6 +19,7 @@ from statistics import median
 from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.model.wal import SegmentedLog
 
@@ -29,18 +29,18 @@ CASES = {
     "64 KiB": (65_536, 16, 8_000),
     "1 MB": (1_000_000, 1, 500),
 }
-"""Bytes of a record, records that are appended together, records in all."""
+"""For each case: the bytes per record, the records per append, and the total number of records."""
 
 
 def write(directory: Path, size: int, together: int, count: int) -> None:
-    """Make a log.  One fsync for each group would measure the disk."""
+    """Write a log with `count` records of `size` bytes, `together` per append."""
     with SegmentedLog.open(directory) as log:
         for number in range(0, count, together):
             log.append([(b"%d " % (number + place)).ljust(size, b".") for place in range(together)])
 
 
 def recover(directory: Path) -> tuple[float, float]:
-    """CPU seconds of opening, and of reading."""
+    """Return the CPU seconds for opening the log and for reading its records."""
     start = time.process_time()
     log = SegmentedLog.open(directory, strict=True)
     opened = time.process_time()
@@ -50,7 +50,7 @@ def recover(directory: Path) -> tuple[float, float]:
 
 
 def peak(directory: Path) -> None:
-    """Recover with a progress bar, and print the peak of memory in MB."""
+    """Recover a log with a progress bar, and print the megabytes read and the peak memory in megabytes."""
     with Progress(console=Console(stderr=True)) as bar:
         task = bar.add_task("recovering")
         log = SegmentedLog.open(directory, progress=lambda read, size: bar.update(task, completed=read, total=size))
@@ -80,4 +80,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     main()

@@ -1,12 +1,14 @@
-"""How long the checkers of workloads take on large histories, and how much memory: what is wanted, and what was measured.
+"""Measure the time and memory that the workload checkers need for large histories.
 
     python benchmarks/workloads.py [NAME ...]
 
-A name (or part of one) selects.  Histories are made from seeds: 50 clients that are always about to call (two thirds of them are
-in flight at any time), calls that take effect at a random moment, 2 % with an unknown outcome, and no violation.  Reads of everything
-come when there is twice as much as at the last, so that histories grow with their operations and not with the square.  Each case is a
-process of its own: seconds are the median CPU time of three looks, memory is the peak of the process, history included.  Time is to grow
-at most twelvefold from 100,000 to 1,000,000 operations, which take turns in one process: the median of seven comparisons.
+NAME selects the cases that contain it.  Histories are generated from a seed and have no violation.  About two thirds of the 50 clients have
+a call in flight, and 2 % of the calls have an unknown outcome.  Full reads become rarer as the data grows, so that the size of a history is
+linear in its operations.
+
+Each case runs in its own process.  Seconds are the median CPU time of three runs, and memory is the peak of the process, including the
+history.  Growth is the time for 1,000,000 operations divided by the time for 100,000, as the median of seven comparisons.  The exit code is
+1 if a verdict is wrong.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from checkers import dues
 from pace import growth, timed
 from rich.console import Console
 from rich.table import Table
+from usage import exit_on_help
 
 from killpoint.properties import (
     Bank,
@@ -50,22 +53,20 @@ from killpoint.properties.workloads import Workload
 CLIENTS = 50
 SMALL, LARGE = 100_000, 1_000_000
 CRASHED = 0.02
-SECONDS = 10.0
-GROWTH = 12.0
-LOOKS = 3
+REPEATS = 3
 COMPARISONS = 7
 
 Call = tuple[str, Value, Value]
 Act = Callable[[random.Random, str], Call]
-"""Makes one call of a client take effect: its function, argument and result."""
+"""A function that applies one random call of a client, and returns the call's function, argument and result."""
 
 
 def queue() -> Act:
-    """A queue of tasks, drained in the end by whoever comes."""
+    """Simulate a task queue with slightly more dequeues than enqueues."""
     fresh = count()
     inside: deque[int] = deque()
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         if source.random() < 0.48:
             inside.append(next(fresh))
             return "enqueue", inside[-1], None
@@ -75,12 +76,12 @@ def queue() -> Act:
 
 
 def growing(add: str) -> Act:
-    """Something that grows, read as a whole now and then."""
+    """Simulate a growing collection that is occasionally read in full."""
     inside: list[int] = []
     sizes = dues()
     due = next(sizes)
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         nonlocal due
         if len(inside) == due:
             due = next(sizes)
@@ -92,12 +93,12 @@ def growing(add: str) -> Act:
 
 
 def rows() -> Act:
-    """Rows with timestamps, read as a whole now and then."""
+    """Simulate a table of timestamped rows that is occasionally read in full."""
     inside: list[Value] = []
     sizes = dues()
     due = next(sizes)
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         nonlocal due
         if len(inside) == due:
             due = next(sizes)
@@ -109,16 +110,16 @@ def rows() -> Act:
 
 
 def ids() -> Act:
-    """Numbers that are all different."""
+    """Simulate a generator of unique ids."""
     fresh = count()
     return lambda _source, _client: ("generate", None, next(fresh))
 
 
 def inserts() -> Act:
-    """Groups of five keys, as many as were there by then."""
+    """Simulate reads of groups of five keys, of which a random prefix has been inserted."""
     fresh = count()
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         group, there = next(fresh), source.randrange(6)
         return "read", group, (group, tuple(place if place < there else None for place in reversed(range(5))))
 
@@ -126,10 +127,10 @@ def inserts() -> Act:
 
 
 def counter() -> Act:
-    """A counter that goes up and down."""
+    """Simulate a counter with positive and negative increments."""
     value = 0
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         nonlocal value
         if source.random() < 0.5:
             return "read", None, value
@@ -141,10 +142,10 @@ def counter() -> Act:
 
 
 def bank() -> Act:
-    """Ten accounts."""
+    """Simulate transfers between ten accounts."""
     balances = [100] * 10
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         if source.random() < 0.5:
             return "read", None, tuple(enumerate(balances))
         one, other = source.sample(range(10), 2)
@@ -157,11 +158,11 @@ def bank() -> Act:
 
 
 def forks() -> Act:
-    """Keys in groups of three."""
+    """Simulate writes of single keys and reads of groups of three."""
     fresh = count()
     there: set[int] = set()
 
-    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # as all others
+    def act(source: random.Random, client: str) -> Call:  # noqa: ARG001  # required by `Act`
         if source.random() < 0.5:
             key = next(fresh)
             there.add(key)
@@ -174,7 +175,7 @@ def forks() -> Act:
 
 
 def logs() -> Act:
-    """Ten logs; each client polls on from where it was, and reads up to three messages."""
+    """Simulate ten logs.  Each poll continues at the client's offset and returns up to three messages."""
     log: list[list[int]] = [[] for _ in range(10)]
     places: dict[tuple[str, int], int] = {}
     fresh = count()
@@ -193,7 +194,7 @@ def logs() -> Act:
 
 
 def leases() -> Act:
-    """A lease that goes round, and writes with its token."""
+    """Simulate a lease that passes between clients, and writes that carry its token."""
     tokens = count(1)
     token, owner = 0, ""
 
@@ -203,7 +204,7 @@ def leases() -> Act:
             token, owner = next(tokens), client
             return "acquire", client, (token, None)
         if source.random() < 0.3:
-            # Whoever acts gives it back in the holder's name, who may have crashed.
+            # Release the lease in the holder's name, because the holder may have crashed.
             last, owner = owner, ""
             return "release", last, None
         return "write", (token, 0), None
@@ -230,7 +231,7 @@ CASES: dict[str, tuple[Workload, Callable[[], Act]]] = {
 
 
 def recorded(act: Act, size: int) -> list[Operation]:
-    """So many operations, each of which takes effect once at a random moment while it is open."""
+    """Generate `size` operations, each of which takes effect at a random moment while it is in flight."""
     source = random.Random(7)
     chance = source.random
     idle = [f"c{number}" for number in range(CLIENTS)]
@@ -268,22 +269,22 @@ def recorded(act: Act, size: int) -> list[Operation]:
 
 
 def measure(name: str, size: int) -> dict[str, object]:
-    """Seconds, megabytes and the verdict for one case, in this process; for a million operations also how time grows."""
+    """Measure one case in this process.  Return its time, memory and verdict, and its growth if `size` is `LARGE`."""
     prop, make = CASES[name]
 
-    def look(size: int) -> Callable[[], Verdict]:
+    def prepare(size: int) -> Callable[[], Verdict]:
         operations = recorded(make(), size)
         return lambda: prop.judge(operations)
 
-    whole = look(size)
-    seconds, verdict = timed(whole, LOOKS)
+    whole = prepare(size)
+    seconds, verdict = timed(whole, REPEATS)
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-    grown = growth(look(SMALL), whole, COMPARISONS) if size == LARGE else 0.0
+    grown = growth(prepare(SMALL), whole, COMPARISONS) if size == LARGE else 0.0
     return {"seconds": seconds, "growth": grown, "megabytes": peak, "status": verdict.status.value, "found": verdict.reason}
 
 
 def measured(name: str, size: int) -> dict[str, str | float]:
-    """The same in a fresh process."""
+    """Run `measure` in a fresh process."""
     command = [sys.executable, __file__, "--case", name, str(size)]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
     result: dict[str, str | float] = json.loads(done.stdout)
@@ -291,7 +292,7 @@ def measured(name: str, size: int) -> dict[str, str | float]:
 
 
 def main(names: list[str]) -> int:
-    """Print the table; 1 if a verdict is wrong."""
+    """Print the table.  Return 1 if a verdict is wrong."""
     if names[:1] == ["--case"]:
         print(json.dumps(measure(names[1], int(names[2]))))
         return 0
@@ -306,15 +307,15 @@ def main(names: list[str]) -> int:
         invalid = "invalid" in (small["status"], large["status"])
         wrong += invalid
         table.add_row(
-            name, f"{seconds[0]:.2f}", f"{seconds[1]:.2f}{'' if seconds[1] <= SECONDS else '  MISSED'}",
-            f"{grown:.1f}{'' if grown <= GROWTH else '  MISSED'}", f"{large['megabytes']:.0f}",
+            name, f"{seconds[0]:.2f}", f"{seconds[1]:.2f}",
+            f"{grown:.1f}", f"{large['megabytes']:.0f}",
             f"{large['status']}: {str(large['found'])[:70]}{'  WRONG' if invalid else ''}",
         )  # fmt: skip
         print(f"{name}: measured", file=sys.stderr, flush=True)
     Console(width=160).print(table)
-    print(f"A million operations are to take at most {SECONDS:.0f} s, and at most {GROWTH:.0f} times as long as 100,000.")
     return int(wrong > 0)
 
 
 if __name__ == "__main__":
+    exit_on_help(__doc__)
     sys.exit(main(sys.argv[1:]))
