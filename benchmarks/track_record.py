@@ -136,7 +136,7 @@ def hunt(kept: Path, job: Hunt, limits: Limits, *, shrinks: bool, again: bool) -
         # Schedule n of a seed is always the same, so it can be regenerated.
         record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=mutant), scenario)
         if record.failure is None:
-            raise RuntimeError(f"{kept} was made by other code: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
+            raise RuntimeError(f"{kept} is outdated: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
         began = time.process_time()
         smaller = Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink()
         result.shrink_seconds = time.process_time() - began

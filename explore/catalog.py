@@ -201,7 +201,7 @@ def _explain_missing_class(file: str) -> str:
         return f"there is no file {file}"
     own = _scenarios_of(module_of(file))
     if not own:
-        return f"{file} defines no class that derives from Scenario, and is no plain script either, which has functions main() and check()"
+        return f"{file} defines no class that derives from Scenario, and does not define the functions main() and check()"
     return f"{file} is a file; say which of its scenarios: {', '.join(f'{file}:{name}' for name in own)}"
 
 

@@ -108,7 +108,7 @@ class _Search:
                 same = other.failure.signature == record.failure.signature and same_reason(other.failure, record.failure, self._scenario)
                 return Ext4Check("yes", self.runs, "" if same else f"{other.failure.name}: {other.failure.reason}")
             if self._losses[:1] != [first]:
-                return Ext4Check("unknown", self.runs, "there the run takes another course before the power loss")
+                return Ext4Check("unknown", self.runs, "under ext4 the run diverges before the power loss")
             if other.status is not Status.VALID:
                 self._gap = self._gap or "a property is undecided after one of its disk states"
             while self._untried and len(self._untried[-1]) == 1:

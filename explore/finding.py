@@ -91,13 +91,13 @@ class Finding(msgspec.Struct, frozen=True):
         lines = failing_lines(record)
         decisions = shrunk.decisions, len(schedule.overrides)
         before, after = (f" and {counted(many, 'decision')} of noise" if many else "" for many in decisions)
-        what = "time was" if shrunk.late else "runs were"
+        what = "time" if shrunk.late else "run"
         lines.append(
             f"Shrunk from {counted(shrunk.before, 'action')}{before} to {shrunk.actions}{after} "
             f"({counted(shrunk.runs, 'run')}, {self.seconds:.1f} s"
-            f"{'; ended early, since each takes long' if shrunk.cut_short else ''}"
-            f"{f'; its {what} the limit, `killpoint shrink` goes on' if shrunk.spent else ''}"
-            f"{'; interrupted, `killpoint shrink` goes on' if shrunk.stopped else ''}), "
+            f"{'; ended early because the runs hang or flood the network' if shrunk.cut_short else ''}"
+            f"{f'; reached the {what} limit, continue with `killpoint shrink`' if shrunk.spent else ''}"
+            f"{'; interrupted, continue with `killpoint shrink`' if shrunk.stopped else ''}), "
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indented(["(no action is needed)"])

@@ -139,7 +139,7 @@ def _key(state: object) -> bytes:
     try:
         return blake2b(_encode(state), digest_size=16).digest()
     except (TypeError, ValueError, OverflowError, msgspec.MsgspecError) as error:
-        fit = "numbers, texts, bytes, tuples, frozensets, enums, frozen dataclasses and frozen msgspec structs"
+        fit = "numbers, strings, bytes, tuples, frozensets, enums, frozen dataclasses and frozen msgspec structs"
         raise StateError(f"the state {state!r:.200} cannot be compared with others ({error}): make states of {fit}") from None
 
 

@@ -114,7 +114,7 @@ class Patience:
         passed = now - self._since
         if now >= self._due:
             self._due += min(passed, MOST)
-            self._tell(f"judging for {passed:.0f} s: {self._active_checks[-1]()}")
+            self._tell(f"checking for {passed:.0f} s: {self._active_checks[-1]()}")
         if now < self._next:
             return
         why = self._interrupt_reason(passed)

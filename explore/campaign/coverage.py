@@ -56,5 +56,5 @@ class Novelty:
         schedules, fresh = self.lately
         if schedules < 2:
             return ""
-        met = "met a situation that none before had (faults by phase, in pairs; how operations ended)"
+        met = "reached a new situation (a new combination of faults, outcomes or injection points)"
         return f"{counted(fresh, 'schedule') if fresh else 'None'} of the last {schedules:,} {met}."

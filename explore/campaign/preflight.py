@@ -8,9 +8,9 @@ from ...sim.scenario import Scenario
 __all__ = ["pointless"]
 
 ALONE = {
-    "partition": "a partition is between hosts; flap and swizzle cut a host off from its clients as well",
-    "disk-swap": "a disk is swapped with another host's; disk-loss gives it an empty one",
-    "remove-host": "nothing would be left; kill and power-loss take it away for a while",
+    "partition": "a partition separates hosts; use flap or swizzle to cut a host off from its clients",
+    "disk-swap": "there is no other disk to swap with; use disk-loss to give the host an empty disk",
+    "remove-host": "no host would be left; use kill or power-loss to stop the host for a while",
 }
 """The fault kinds that need a second host, each with an explanation that suggests alternatives."""
 
@@ -23,6 +23,6 @@ def pointless(scenario: type[Scenario]) -> list[str]:
         lines += [f"{kind} cannot strike, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     if checks_progress and not any(operation.final for operation in scenario.operations().values()):
-        what = "it looks at what is called after all faults have ended, and nothing is"
+        what = "it checks the calls made after all faults have ended, and there are none"
         lines.append(f"Progress cannot fail: {what}; give {scenario.label()} an @operation(final=True)")
     return lines

@@ -50,7 +50,7 @@ class Saved(msgspec.Struct, frozen=True):
         size = counted(len(schedule.actions), "action")
         return [
             *failing_lines(self.record),
-            f"Has failed before, and does so still: {size}; {conditions_text(self.record, seed=False)}:",
+            f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
             *crash_report_lines(self.crash_report),
             *ext4_lines(self.ext4),

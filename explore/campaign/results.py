@@ -78,9 +78,9 @@ class Results:
         """Raise `ResultsError` unless the file has Killpoint's application id and a supported version."""
         application, version = (self._db.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
         if application != APPLICATION:
-            raise ResultsError(f"{self.path} holds no results of a campaign: name another file, or one that is not there yet")
+            raise ResultsError(f"{self.path} holds no results of a campaign: give a results file or a new file name")
         if version != VERSION:
-            raise ResultsError(f"{self.path} is of version {version} of the format, and this Killpoint reads {VERSION}: use a newer one")
+            raise ResultsError(f"{self.path} has format version {version}, but this Killpoint reads version {VERSION}: upgrade Killpoint")
 
     @classmethod
     def of(cls, path: Path, campaign: Campaign, code: str) -> Results:
@@ -130,7 +130,7 @@ class Results:
         try:
             self._insert_batch(seed, batch)
         except sqlite3.Error as error:
-            raise ResultsError(f"{self.path} cannot be written: {error}; once it can, the same command goes on") from None
+            raise ResultsError(f"{self.path} cannot be written: {error}; fix that and repeat the command to resume") from None
 
     def _insert_batch(self, seed: int, batch: Batch) -> None:
         with self._db:

@@ -151,7 +151,7 @@ class Branches:
 
     def say(self, data: bytes) -> NoReturn:
         """In a child: send `data` to the parent, and exit."""
-        assert self._parent_fd is not None, "only a copy has somebody to tell"
+        assert self._parent_fd is not None, "only a child has a parent to send to"
         with suppress(OSError):  # the parent is gone
             rest = memoryview(data)
             while rest:

@@ -65,8 +65,8 @@ class Tally(msgspec.Struct):
             KeptError: The sweep is being resumed, and its number of crashes has changed.
         """
         if self.next and self.total != total:
-            had = f"the interrupted survey had {self.total:,} crashes, and this one has {total:,}"
-            raise KeptError(f"{had}: leave out --resume to begin anew")
+            had = f"the interrupted sweep had {self.total:,} crashes, and this one has {total:,}"
+            raise KeptError(f"{had}: leave out --resume to start over")
         self.total, self.left_out = total, left_out
         for boundary in boundaries:
             row = self._row(boundary.host, boundary.event)
@@ -154,11 +154,11 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Kept)
     except OSError as error:
-        raise KeptError(f"there is nothing to go on with: {path} cannot be read ({error.strerror})") from None
+        raise KeptError(f"there is no sweep to resume: {path} cannot be read ({error.strerror})") from None
     except msgspec.DecodeError as error:
         raise KeptError(f"{path} does not hold the state of an interrupted `killpoint crashes`: {error}") from None
     if found.format != FORMAT:
-        raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to begin anew")
+        raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to start over")
     found.asked.setdefault("exhaustive", True)  # older sweeps were always exhaustive
     if "kinds" in asked:
         found.asked.setdefault("kinds", ",".join(KINDS))  # older sweeps tried all kinds
@@ -169,8 +169,8 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
             what = (
                 "the scenario's code has changed since" if name == "code" else f"{name} was {found.asked.get(name)!r} then, not {value!r}"
             )
-            raise KeptError(f"{path} is of another survey: {what}.  Leave out --resume to begin anew")
+            raise KeptError(f"{path} belongs to another sweep: {what}.  Leave out --resume to start over")
     changed = LocalSources().first_difference(found.tally.sources)
     if changed is not None:
-        raise KeptError(f"{path} is of another survey: {changed} has changed since.  Leave out --resume to begin anew")
+        raise KeptError(f"{path} belongs to another sweep: {changed} has changed since.  Leave out --resume to start over")
     return found.tally

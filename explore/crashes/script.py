@@ -68,7 +68,7 @@ class _CheckMonitor:
 
     def finish(self) -> Verdict:
         if not self._times:
-            return Verdict("check", Status.UNKNOWN, "check() has not ended: it waits for something that never comes")
+            return Verdict("check", Status.UNKNOWN, "check() did not return before the run ended; it may be blocked")
         return Verdict("check", Status.VALID, f"it found nothing wrong, {self._times} times")
 
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 __all__ = ["UNFINISHED", "draw_schedule", "is_unfinished", "refuse_nemesis"]
 
-UNFINISHED = "main() had not returned after one virtual second of awaiting, and the rest of it was not crashed: await less."
+UNFINISHED = "main() had not returned after one virtual second, so the rest of it was not tested.  Shorten its waits."
 
 SECOND_FAULT = 0.25
 """The share of schedules with a second fault, which is injected at one of the next disk operations.  After a crash those are `check`'s."""

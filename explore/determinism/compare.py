@@ -152,7 +152,7 @@ class _Worker:
             return None
         self._stderr.seek(0)
         lines = [text for text in self._stderr.read().splitlines() if text.strip()]
-        raise WorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and said nothing")
+        raise WorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and no error message")
 
 
 class _Conditions(msgspec.Struct, frozen=True):
@@ -282,11 +282,11 @@ def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iter
 
 
 _WORLD = (
-    "the outside world: even under the same circumstances it differs, so a clock, entropy, unseeded random or an address enters"
+    "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
 )
-_HASHES = "the hash seed: the order of a set of strings, or a hash(), enters"
-_INTERPRETER = "the interpreter: the other version of Python, or of a library, does something else"
-_MEMORY = "memory: an id(), the order of addresses, or the moment of a garbage collection enters"
+_HASHES = "the hash seed: look for iteration over a set of strings, or a call of hash()"
+_INTERPRETER = "the interpreter: the other version of Python or of a library behaves differently"
+_MEMORY = "memory: look for id(), the order of addresses, or the timing of garbage collection"
 _EARLIER = "the runs before it in the same process: something outlives a run"
 _GARBAGE = "the runs before it in the same process, or what their garbage does when it is collected: something outlives a run"
 
@@ -297,7 +297,7 @@ def _diagnose(parameters: _CheckParameters, left: Answer, right: Answer) -> Dive
     digests = (left.digest, right.digest)
     if left.schedule != right.schedule:
         return Divergence(
-            number, digests, "the schedules themselves: how the scenario describes its operations is not the same twice"
+            number, digests, "the schedules themselves: the scenario's operations generate different calls in each process"
         )
     one, other = HASH_SEEDS
     reference = _Conditions((number,), one)

@@ -57,7 +57,7 @@ def confirm(path: Path, record: Record) -> Confirmation:
     except subprocess.TimeoutExpired:
         return Confirmation(False, f"NOT confirmed: a fresh process did not finish within {PATIENCE:.0f} s")
     if ended.returncode not in (0, 1, 2):
-        complaint = (ended.stderr.strip() or "it said nothing").splitlines()[-1]
+        complaint = (ended.stderr.strip() or "no error message").splitlines()[-1]
         return Confirmation(False, f"NOT confirmed: a fresh process could not replay it ({complaint})")
     seen = json.loads(ended.stdout)
     failure = seen["failure"]
@@ -67,5 +67,5 @@ def confirm(path: Path, record: Record) -> Confirmation:
         other = failure["property"]
         return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)")
     if seen["digest"] != record.digest:
-        return Confirmation(False, "it fails in a fresh process too, but NOT in the same run (see `killpoint determinism`)")
+        return Confirmation(False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)")
     return Confirmation(True, "confirmed in a fresh process")

@@ -123,5 +123,5 @@ def _describe(value: object, depth: int) -> str:
     elif isinstance(value, list | tuple):
         text = "[" + ", ".join(_describe(item, depth - 1) for item in value[:1000]) + f"] of {len(value)}"
     else:
-        text = f"{type(value).__name__} {_shape(getattr(value, '__dict__', {}), depth - 1)}"
+        text = f"{type(value).__name__} {_describe(getattr(value, '__dict__', {}), depth - 1)}"
     return text if len(text) <= 200 else f"{text[:60]}... ({len(text)} characters, {crc32(text.encode(errors='replace')):08x})"

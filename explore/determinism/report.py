@@ -31,7 +31,7 @@ def _divergence(found: Divergence) -> list[str]:
     lines = [f"Schedule {found.number} depends on {found.cause}."]
     if found.left is None and found.right is None:
         if found.before:
-            lines.append("    Its traces are alike: the order of tasks or the content of disks differs, which only the digest covers.")
+            lines.append("    The traces are equal, so the difference is in the task order or the disk contents.")
     else:
         lines.append("    First event that differs:")
         lines += [f"          {_event(event)}" for event in found.before]

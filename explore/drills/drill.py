@@ -82,12 +82,12 @@ class Drill(msgspec.Struct, frozen=True):
     def __post_init__(self) -> None:
         """Validate the fields now, so that a mistake does not surface in the middle of a run."""
         wrong = [
-            (not isinstance(self.name, str) or not self.name.strip(), f"its name is {self.name!r}: it needs one"),
-            (not isinstance(self.fault, Fault), f"`fault` is a fault such as faults.Kill(target='leader'), and not {self.fault!r}"),
-            (self.sign is not None and not isinstance(self.sign, Sign), "`sign` is made by observes() or ends()"),
-            (self.recovery is not None and not isinstance(self.recovery, Sign), "`recovery` is made by observes() or ends()"),
-            (not 0 < self.within < float("inf"), f"`within` is a number of seconds, and not {self.within!r}"),
-            (isinstance(self.load, str), f"`load` is a tuple of operations: ({self.load!r},)"),
+            (not isinstance(self.name, str) or not self.name.strip(), f"`name` must be a non-empty string, not {self.name!r}"),
+            (not isinstance(self.fault, Fault), f"`fault` must be a fault such as faults.Kill(target='leader'), not {self.fault!r}"),
+            (self.sign is not None and not isinstance(self.sign, Sign), "`sign` must come from observes() or ends()"),
+            (self.recovery is not None and not isinstance(self.recovery, Sign), "`recovery` must come from observes() or ends()"),
+            (not 0 < self.within < float("inf"), f"`within` must be a positive number of seconds, not {self.within!r}"),
+            (isinstance(self.load, str), f"`load` must be a tuple of operation names, such as ({self.load!r},)"),
             (bool(self.killpoint) and not getattr(self.fault, "target", ""), "`killpoint` needs a fault with a target that can reach it"),
         ]
         for is_wrong, message in wrong:
@@ -106,7 +106,7 @@ def staged(drill: Drill, scenario: type[Scenario]) -> type[Scenario]:
         return scenario
     found = find_scenario(drill.variant)
     if not issubclass(found, scenario):
-        raise DrillError(f"the drill {drill.name!r}: {drill.variant} is no subclass of {scenario.__name__}")
+        raise DrillError(f"the drill {drill.name!r}: {drill.variant} is not a subclass of {scenario.__name__}")
     return found
 
 
@@ -151,7 +151,7 @@ def chosen(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]:
     known = drills_of(scenario)
     if not known:
         raise DrillError(
-            f"{scenario.label()} has no drills: name the `roles` that its hosts observe, the leading one first, or list some in `drills`"
+            f"{scenario.label()} has no drills: declare its `roles`, the leader's first, or list drills in `drills`"
         )
     for name in names:
         if name not in known:
@@ -170,5 +170,5 @@ def _load_declared_drills(scenario: type[Scenario]) -> Sequence[Drill]:
         except (ImportError, AttributeError, ValueError) as error:
             raise DrillError(f"{scenario.label()}: `drills` names {scenario.drills!r}, which cannot be imported: {error}") from error
     if not isinstance(listed, Sequence) or not all(isinstance(drill, Drill) for drill in listed):
-        raise DrillError(f"{scenario.label()}: `drills` is a list of killpoint.Drill, and not {listed!r}")
+        raise DrillError(f"{scenario.label()}: `drills` must be a list of killpoint.Drill, not {listed!r}")
     return listed

@@ -34,7 +34,7 @@ from .property_verdicts import verdicts_of
 
 __all__ = ["judged"]
 
-DETECTION_KEYS = ("role", "mode")
+STATE_KEYS = ("role", "mode")
 """The observed values whose change shows that a host has detected the fault."""
 
 SLOW = 3.0
@@ -163,9 +163,9 @@ class _Evaluation:
             assert one.completed_at is not None
             overdue = one.invoked_at + late
             if one.completed_at > overdue:
-                found.append(Sighting(0, max(overdue, self.strike.time), f"{_format_call(one)} has no answer after {duration(round(late, 3))}"))
+                found.append(Sighting(0, max(overdue, self.strike.time), f"{_label(one)} has no answer after {duration(round(late, 3))}"))
             elif one.outcome is not Outcome.OK:
-                found.append(Sighting(0, one.completed_at, f"{_format_call(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
+                found.append(Sighting(0, one.completed_at, f"{_label(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
         return min(found, key=lambda seen: seen.time, default=None)
 
     def _find_detection(self) -> Sighting | None:
@@ -177,7 +177,7 @@ class _Evaluation:
             if not isinstance(event, Observe) or event.host not in observed:
                 continue
             known = observed[event.host]
-            changed = [f"{key}={event.values[key]}" for key in DETECTION_KEYS if key in event.values and event.values[key] != known.get(key)]
+            changed = [f"{key}={event.values[key]}" for key in STATE_KEYS if key in event.values and event.values[key] != known.get(key)]
             if changed and event.index > self.scene.since:
                 return Sighting(event.index, event.time, f"{event.host} says {' '.join(changed)}")
             known.update(event.values)
@@ -214,7 +214,7 @@ class _Evaluation:
         if not later:
             return None
         first = later[0]
-        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_format_call(first)} is acknowledged")]
+        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_label(first)} is acknowledged")]
         if self.drill.recovery is not None:
             seen = self.drill.recovery.find(self.scene.later(since))
             if seen is None:
@@ -245,7 +245,7 @@ class _Evaluation:
     def _check_steady(self) -> Check:
         name = "steady before the failure"
         if not self.struck:
-            return Check(name, Status.UNKNOWN, "there was no failure before which it could be")
+            return Check(name, Status.UNKNOWN, "the fault was not injected")
         before = self._calls_before_fault()
         if not any(one.ok for one in before):
             return Check(name, Status.INVALID, "no call had an answer")
@@ -258,7 +258,7 @@ class _Evaluation:
     def _check_injected(self) -> Check:
         name = "the failure strikes"
         if self.strike is None:
-            return Check(name, Status.UNKNOWN, "the run ended before its time")
+            return Check(name, Status.UNKNOWN, "the run ended before the fault was due")
         if not self.struck:
             return Check(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
         return Check(name, Status.VALID, f"{strike_text(self.strike)}, at {_format_seconds(self.strike.time)}")
@@ -275,7 +275,7 @@ class _Evaluation:
         assert self.strike is not None
         name = f"recovered within {duration(self.drill.within)}"
         if self.recovered is None:
-            return Check(name, Status.UNKNOWN if self.calm is None else Status.INVALID, "it did not recover while the run lasted")
+            return Check(name, Status.UNKNOWN if self.calm is None else Status.INVALID, "the system had not recovered when the run ended")
         took = self.recovered.time - self.strike.time
         return Check(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_format_seconds(took)}")
 
@@ -285,7 +285,7 @@ class _Evaluation:
         until = self.calm.index if self.calm is not None else self.record.statistics.events + 1
         calls = [one for one in self.record.history.operations if one.function == self.main and one.invoked < until]
         if self.calm is None or not calls:
-            return Check(name, Status.UNKNOWN, "the run ended before it was made")
+            return Check(name, Status.UNKNOWN, "the run ended before the last call")
         last = calls[-1]
         return Check(name, Status.VALID if last.ok else Status.INVALID, clean(last.describe(), 200))
 
@@ -322,7 +322,7 @@ class _Evaluation:
     def _bars(self) -> Iterator[Bar]:
         for one in self.record.history.operations:
             took = (one.completed_at if one.completed_at is not None else self.record.ended) - one.invoked_at
-            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _format_call(one))
+            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _label(one))
 
 
 def _merge_stretches(stretches: list[Stretch]) -> Iterator[Stretch]:
@@ -340,7 +340,7 @@ def _merge_stretches(stretches: list[Stretch]) -> Iterator[Stretch]:
     yield from last.values()
 
 
-def _format_call(operation: Operation) -> str:
+def _label(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 120)
 
 

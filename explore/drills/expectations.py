@@ -160,9 +160,9 @@ def observes(by: str = "any", **values: Value) -> Observes:
         Observes(values={'role': 'leader'}, by='others')
     """
     if by not in HOST_SELECTORS:
-        raise ValueError(f"by is {by!r}: it is one of {', '.join(HOST_SELECTORS)}")
+        raise ValueError(f"by must be one of {', '.join(HOST_SELECTORS)}, not {by!r}")
     if not values:
-        raise ValueError("observes needs what a host says, for example role='leader'")
+        raise ValueError("observes() needs at least one value to match, such as role='leader'")
     return Observes(values, by)
 
 

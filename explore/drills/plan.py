@@ -108,7 +108,7 @@ def planned(
             times += [(at, spec) for at in _main_call_times(requests, injected, calmed)]
         else:
             count = round(requests * spec.weight / (main.weight or 1.0))
-            times += [(at, spec) for at in _spread_evenly(count, BEGIN, calmed)]
+            times += [(at, spec) for at in _spread(count, BEGIN, calmed)]
     times.sort(key=lambda call: call[0])
     times.append((calmed + STEADY, main))
     calls, clients = _assign_clients(times, random)
@@ -135,10 +135,10 @@ def _main_call_times(requests: int, injected: float, calmed: float) -> list[floa
     """Return the times of the main operation's calls: a quarter before the fault, half at the fault, and the rest after it."""
     before = (requests + 3) // 4
     burst = requests // 2
-    return [*_spread_evenly(before, BEGIN, injected), *[injected] * burst, *_spread_evenly(requests - before - burst, injected + 0.05, calmed)]
+    return [*_spread(before, BEGIN, injected), *[injected] * burst, *_spread(requests - before - burst, injected + 0.05, calmed)]
 
 
-def _spread_evenly(count: int, begin: float, end: float) -> list[float]:
+def _spread(count: int, begin: float, end: float) -> list[float]:
     return [round(begin + (end - begin) * place / count, 4) for place in range(count)]
 
 

@@ -163,13 +163,27 @@ def _time_of(action: Action) -> float:
 
 
 def first_of(*nemeses: NemesisLike) -> Nemesis:
-    """Use the first of the nemeses that applies."""
+    """Combine nemeses so that the first one that applies draws the schedule.
+
+    Args:
+        *nemeses: Nemeses or functions of a `Context`, in order of preference.
+
+    Returns:
+        A nemesis that applies if any of them does.
+    """
     children = tuple(map(as_nemesis, nemeses))
     return Nemesis(lambda ctx, *actions: _try_each(children, ctx, *actions), children=children)
 
 
 def any_of(*nemeses: NemesisLike) -> Nemesis:
-    """Use one of the nemeses that apply, each equally often."""
+    """Combine nemeses so that a random one of those that apply draws each schedule.
+
+    Args:
+        *nemeses: Nemeses or functions of a `Context`.  All have the same weight.
+
+    Returns:
+        A nemesis that applies if any of them does.
+    """
     children = tuple(map(as_nemesis, nemeses))
     return Nemesis(lambda ctx, *actions: _try_each(ctx.random.sample(children, len(children)), ctx, *actions), children=children)
 
@@ -179,7 +193,16 @@ def _try_each(nemeses: Sequence[Nemesis], ctx: Context, *actions: Sequence[Actio
 
 
 def when(test: Callable[[Context], object], nemesis: NemesisLike, otherwise: NemesisLike | None = None) -> Nemesis:
-    """Use `nemesis` if `test(ctx)` is true.  If it is false, use `otherwise`, or do not apply."""
+    """Choose between two nemeses with a condition.
+
+    Args:
+        test: Called with the `Context` of each schedule.
+        nemesis: Used if `test` returns a true value.
+        otherwise: Used if `test` returns a false value.  If None, the result does not apply to that schedule.
+
+    Returns:
+        The combined nemesis.
+    """
     children = tuple(as_nemesis(each) for each in (nemesis, otherwise) if each is not None)
 
     def draw(ctx: Context, *actions: Sequence[Action]) -> Iterable[Action] | None:
@@ -189,10 +212,23 @@ def when(test: Callable[[Context], object], nemesis: NemesisLike, otherwise: Nem
 
 
 def chance(probability: float, nemesis: NemesisLike, otherwise: NemesisLike | None = None) -> Nemesis:
-    """Use `nemesis` with a probability from 0 to 1.  In the other schedules use `otherwise`, or do not apply.
+    """Choose between two nemeses at random for each schedule.
+
+    Args:
+        probability: The probability of using `nemesis`, from 0 to 1.
+        nemesis: A nemesis, or a function of a `Context`.
+        otherwise: Used for the other schedules.  If None, the result does not apply to them.
+
+    Returns:
+        The combined nemesis.
 
     Raises:
-        ScenarioError: the probability is not a number from 0 to 1.
+        ScenarioError: `probability` is not a number from 0 to 1.
+
+    Example:
+        >>> from killpoint import nemeses
+        >>> chance(0.3, nemeses.leader_pause, otherwise=nemeses.poisson)
+        <nemesis leader-pause, poisson>
     """
     if not isinstance(probability, int | float) or not 0 <= probability <= 1:
         raise ScenarioError(f"chance() takes a probability from 0 to 1 first, not {probability!r}")
@@ -203,7 +239,15 @@ def chance(probability: float, nemesis: NemesisLike, otherwise: NemesisLike | No
 
 
 def with_background(main: NemesisLike, *backgrounds: NemesisLike) -> Nemesis:
-    """Add the actions of each background nemesis that applies to the schedule of `main`."""
+    """Add background faults to the schedules of a nemesis.
+
+    Args:
+        main: Draws the schedule.
+        *backgrounds: Each one that applies adds its actions, merged in order of time.
+
+    Returns:
+        A nemesis that applies whenever `main` does.
+    """
     first, others = as_nemesis(main), [replace(as_nemesis(each), part=BACKGROUND) for each in backgrounds]
 
     def draw(ctx: Context) -> Iterable[Action] | None:
@@ -217,7 +261,15 @@ def with_background(main: NemesisLike, *backgrounds: NemesisLike) -> Nemesis:
 
 
 def with_rewrites(main: NemesisLike, *rewrites: NemesisLike) -> Nemesis:
-    """Pass the schedule of `main` through each rewrite that applies.  A rewrite is a function of the `Context` and the actions."""
+    """Post-process the schedules of a nemesis.
+
+    Args:
+        main: Draws the schedule.
+        *rewrites: Applied in order.  Each takes the `Context` and the actions, and returns new actions or None to keep them.
+
+    Returns:
+        A nemesis that applies whenever `main` does.
+    """
     first, others = as_nemesis(main), [replace(as_nemesis(each), part=REWRITE) for each in rewrites]
 
     def rewrite(ctx: Context, drawn: Iterable[Action]) -> Iterator[Action]:

@@ -47,7 +47,7 @@ def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
 
 
 class Context:
-    """What a nemesis knows about the scenario and about the schedule that it is drawing.  Killpoint creates it.
+    """The argument of a nemesis: the scenario, the schedule being drawn, and helpers that draw actions.  Killpoint creates it.
 
     Attributes:
         random: The only source of randomness that a nemesis may use.
@@ -149,18 +149,33 @@ class Context:
     def inject(
         self, at: float, tag: str, *, target: str | None = None, duration: float | None = None, boundary: Boundary | str | None = None
     ) -> Inject:
-        """Draw a fault as `fault` does, and inject it at `at` seconds or at the first `boundary` after that time.
+        """Draw a fault as `fault` does, and return the action that injects it.
 
-        A string as `boundary` names a kill point, or an event such as `"send"`, of the fault's target.
+        Args:
+            at: The virtual time of the injection in seconds.
+            tag: A tag such as `"crash"`, or the name of a fault kind.
+            target: A host or a role.  It is drawn if not given.
+            duration: Virtual seconds, where 0 means until all faults end.  It is drawn if not given.
+            boundary: If given, the fault waits from `at` until this injection point is reached.  A string names a kill point of the fault's
+                target, or an event such as `"send"`.
+
+        Raises:
+            NotApplicableError: The mix has no such fault.
         """
         fault = self.fault(tag, target=target, duration=duration)
         return Inject(round(at, 4), fault, Boundary(self.place.host_of(fault), boundary) if isinstance(boundary, str) else boundary)
 
     def call(self, at: float, operation: str | None = None, /, *, client: str | None = None, **arguments: Value) -> Call:
-        """Draw a call at `at` seconds.  The operation, the client and each argument are drawn if not given.
+        """Draw a client call, and return it as an action.
+
+        Args:
+            at: The virtual time of the call in seconds.
+            operation: The name of the operation.  It is drawn if not given.
+            client: The name of the client.  It is drawn if not given.
+            **arguments: Arguments of the operation.  The missing ones are drawn.
 
         Raises:
-            ScenarioError: the scenario has no such operation.
+            ScenarioError: The scenario has no such operation.
         """
         operations = self.scenario.operations()
         if operation is None:
@@ -197,7 +212,7 @@ class Context:
         return with_tag(self.kinds, self.cast, *tags)
 
     def stream(self, key: str) -> Random:
-        """Return a generator of its own for `key`, so that an optional addition does not shift the rest of the schedule."""
+        """Return a separate random generator for `key`, so that an optional addition does not shift the rest of the schedule."""
         return Random(keyed_integer(self.header.seed, key))
 
     def set_noise(self, **amounts: float) -> None:

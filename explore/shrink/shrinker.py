@@ -26,7 +26,7 @@ The steps are:
 - Resampling (`resample.py`): draw small schedules from the failure's evidence.  This helps when every deletion shifts the timing of later
   events.
 
-Some steps are speculative (`_try_speculatively`).  They start from a candidate that is not smaller, reduce it, and keep the result only if
+Some steps are speculative (`_speculate`).  They start from a candidate that is not smaller, reduce it, and keep the result only if
 it beats the previous schedule.
 """
 
@@ -347,7 +347,7 @@ class Shrinker(Trials):
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
         return size(candidate, self._scenario) < size(self._now, self._scenario) and super()._try(candidate)
 
-    def _try_speculatively(self, candidate: Schedule, *passes: Callable[[], None]) -> bool:
+    def _speculate(self, candidate: Schedule, *passes: Callable[[], None]) -> bool:
         """Run a candidate of any size, and apply `passes` if it fails.  Keep the result and return True only if it is smaller."""
         before = self._kept
         if not super()._try(candidate):
@@ -401,7 +401,7 @@ class Shrinker(Trials):
         for name, values in self._scenario.settings.items():
             for value in values:
                 changed = self._now.replace(settings={**self._now.settings, name: value})
-                self._try_speculatively(changed, self._delete_idle, self._delete_pinned, self._delete_actions)
+                self._speculate(changed, self._delete_idle, self._delete_pinned, self._delete_actions)
 
     def _delete_pinned(self) -> None:
         """Arm each fault just before it fires, and then delete actions.
@@ -412,11 +412,11 @@ class Shrinker(Trials):
         strikes = {strike.action: strike for strike in self._kept.strikes}
         actions = tuple(pinned(action, strikes.get(place)) for place, action in enumerate(self._now.actions))
         late = self._now.replace(actions=tuple(sorted(actions, key=time_of)))
-        if late == self._now or self._try_speculatively(late, self._delete_actions):
+        if late == self._now or self._speculate(late, self._delete_actions):
             return
         # A boundary can be hit several times at one instant, so retry with exact ordinals.
         self._spend()
-        self._try_speculatively(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
+        self._speculate(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
 
     def _probe(self) -> None:
         """On a long schedule, try repeating the decisive call and deleting large chunks.  Either may save most of the work."""
@@ -474,7 +474,7 @@ class Shrinker(Trials):
         if len(self._now.actions) <= HANDFUL:
             return False
         now = self._damaged_from_end()
-        if self._try_speculatively(now, self._delete_pinned, self._delete_actions):
+        if self._speculate(now, self._delete_pinned, self._delete_actions):
             return True
         return any(map(self._try_resampled, recurrences(now))) or any(map(self._try, exchanges(now, self._scenario)))
 
@@ -511,7 +511,7 @@ class Shrinker(Trials):
 
     def _try_resampled(self, drawn: Schedule) -> bool:
         """Run and reduce a resampled schedule.  Keep the result and return True if it fails and is smaller."""
-        return self._try_speculatively(drawn, self._keep_named, self._delete_idle, self._delete_pinned, self._delete_actions)
+        return self._speculate(drawn, self._keep_named, self._delete_idle, self._delete_pinned, self._delete_actions)
 
     def _clues(self) -> Clues:
         """Collect the clues for resampling from the current failing run."""
@@ -564,11 +564,12 @@ class Shrinker(Trials):
             for crossing in crossings:
                 for ordinal in dict.fromkeys((1, self._ordinal(place, crossing, early))) if self._noisy else (1,):
                     there = self._with(place, Inject(early, fault, Boundary(host, crossing.event, ordinal)))
-                    if self._try(there.replace(noise=Noise(), overrides=())) if self._noisy else self._try_deleting_another(there, place):
+                    if self._try(there.replace(noise=Noise(), overrides=())) if self._noisy else self._drop_other(there, place):
                         return
         if isinstance(action.fault, Kill | PowerLoss) and not self._noisy:  # traces do not list the points with unsynced data
             for ordinal in range(1, CROSSED + 1):
-                if self._try_deleting_another(self._with(place, Inject(early, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))), place):
+                anchored = Inject(early, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))
+                if self._drop_other(self._with(place, anchored), place):
                     return
 
     def _inject_earlier(self) -> None:
@@ -582,7 +583,8 @@ class Shrinker(Trials):
                 if crossing.event == action.boundary.event:
                     break
                 there = Inject(action.at, action.fault, msgspec.structs.replace(action.boundary, event=crossing.event, ordinal=1))
-                if action.boundary.host in (crossing.role, *strike.hosts) and self._try_speculatively(self._with(place, there), self._delete_actions):
+                same_host = action.boundary.host in (crossing.role, *strike.hosts)
+                if same_host and self._speculate(self._with(place, there), self._delete_actions):
                     break
 
     def _unanchor(self) -> None:
@@ -596,7 +598,7 @@ class Shrinker(Trials):
                     fault = msgspec.structs.replace(fault, target=strike.hosts[0])
                 plain = Inject(strike.time, fault)
                 freed = tuple(sorted((*self._now.actions[:place], plain, *self._now.actions[place + 1 :]), key=time_of))
-                self._try_deleting_another(self._now.replace(actions=freed), freed.index(plain))
+                self._drop_other(self._now.replace(actions=freed), freed.index(plain))
 
     def _strike(self, place: int) -> Strike | None:
         """Return the injection of the action at index `place`, or None if it hit no host."""
@@ -630,7 +632,7 @@ class Shrinker(Trials):
         alike = (event for event, other in self._traced[1] if event.host == strike.hosts[0] and other.event == crossing.event)
         return max(sum(event.time >= since and event.index < strike.index for event in alike), 1)
 
-    def _try_deleting_another(self, candidate: Schedule, place: int) -> bool:
+    def _drop_other(self, candidate: Schedule, place: int) -> bool:
         """Try the candidate without each action other than `place`.  Return True if one of these is kept."""
         actions = candidate.actions
         for other in range(len(actions) - 1):
@@ -649,7 +651,8 @@ class Shrinker(Trials):
         self._spend()
         kept = run(self._now, self._scenario, keep_noise=True).noise
         self._each()
-        self._try_speculatively(self._now.replace(noise=Noise(), overrides=kept), self._delete_overrides, self._delete_crashes, self._replace_decisions)
+        explicit = self._now.replace(noise=Noise(), overrides=kept)
+        self._speculate(explicit, self._delete_overrides, self._delete_crashes, self._replace_decisions)
 
     def _delete_overrides(self) -> None:
         self._delete(self._now.overrides, lambda kept: self._now.replace(overrides=kept))

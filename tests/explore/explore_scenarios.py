@@ -48,14 +48,14 @@ class OneServer(Scenario):
 
 
 async def deaf(host: Host) -> None:
-    """Confirms what is written, and forgets it."""
+    """Acknowledge writes without storing them durably."""
     while True:
         message = await host.receive()
         message.reply("ok" if message.body != ("read",) else None)
 
 
 class Deaf(OneServer):
-    """A server that does not write down what it confirms."""
+    """A server that does not persist acknowledged writes."""
 
     hosts: ClassVar = {"n1": deaf}
 
@@ -88,7 +88,7 @@ async def mute(host: Host) -> None:
 
 
 class Silent(Scenario):
-    """A server that answers nobody."""
+    """A server that never responds."""
 
     hosts: ClassVar = {"n1": mute}
     faults = faults.kills() | faults.key_compromise()

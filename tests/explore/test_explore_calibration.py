@@ -1,4 +1,4 @@
-"""The census: which boundaries hosts of a scenario cross, in which situation, and what schedules make of it."""
+"""Calibration finds the injection points of a scenario by role and phase, and schedules aim at them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from killpoint.sim.schedule import Inject
 
 
 async def changing(host: Host) -> None:
-    """Leads from 0.5 s on; writes now and then; never comes to the kill point `unreached`."""
+    """Lead from 0.5 s on and write periodically.  Never reach the kill point `unreached`."""
     host.observe(role="follower", phase="starting", mood="fine")
     await host.disk.write("f", b"x")
     await trio.sleep(0.5)
@@ -39,7 +39,7 @@ class Changing(OneServer):
     killpoints: ClassVar = ("tick", "unreached")
 
 
-def test_crossings_are_told_by_the_situations_that_are_declared() -> None:
+def test_points_are_distinguished_by_declared_roles_and_phases() -> None:
     found = crossings(Changing)
     assert Crossing("starting", "", "disk", "disk:write") in found
     assert Crossing("working", "leader", "killpoint", "tick") in found
@@ -48,13 +48,13 @@ def test_crossings_are_told_by_the_situations_that_are_declared() -> None:
     assert list(found) == sorted(set(found))
 
 
-def test_a_scenario_that_declares_nothing_has_its_messages_and_what_it_was_seen_to_do() -> None:
+def test_a_scenario_without_declarations_gets_its_observed_points() -> None:
     found = crossings(ReplicatedRegister)
     assert {crossing.event for crossing in found} == {"send", "deliver"}
     assert {(crossing.phase, crossing.role) for crossing in found} == {("", "")}
 
 
-def test_a_census_is_taken_once_and_is_the_same_for_the_same_code() -> None:
+def test_calibration_is_cached_and_deterministic() -> None:
     assert crossings(CivicTrust) is crossings(CivicTrust)
     again = type("Again", (Changing,), {"name": "Changing"})
     assert crossings(again) == crossings(Changing)
@@ -70,7 +70,7 @@ def test_rare_situations_are_chosen_as_often_as_common_ones() -> None:
     assert all(chosen[f"k{number}"] > 30 for number in range(20))
 
 
-def test_schedules_besiege_roles_phases_and_any_host() -> None:
+def test_schedules_target_roles_phases_and_any_host() -> None:
     aims: Counter[str] = Counter()
     for number in range(200):
         boundaries = [a.boundary for a in generate(CivicTrust, 3, number).actions if isinstance(a, Inject) and a.boundary is not None]
@@ -82,7 +82,7 @@ def test_schedules_besiege_roles_phases_and_any_host() -> None:
     assert all(aims[aim] > 15 for aim in ("one role", "one phase", "any", "one place")), aims
 
 
-def test_without_a_census_faults_strike_at_times() -> None:
+def test_without_calibration_all_faults_are_timed() -> None:
     actions = [action for number in range(20) for action in generate(CivicTrust, 4, number, where=()).actions]
     assert sum(isinstance(action, Inject) for action in actions) > 50
     assert all(action.boundary is None for action in actions if isinstance(action, Inject))

@@ -64,7 +64,7 @@ def test_a_scenario_may_import_its_neighbours(tmp_path: Path, monkeypatch: pytes
         ("replicated_register:replica", "is not a Scenario class"),
     ],
 )
-def test_what_cannot_be_found_is_said(reference: str, complaint: str) -> None:
+def test_an_unknown_reference_is_explained(reference: str, complaint: str) -> None:
     with pytest.raises(UnknownScenarioError, match=complaint):
         find_scenario(reference)
 

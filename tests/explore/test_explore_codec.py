@@ -1,4 +1,4 @@
-"""Schedule files: what is written is read back, and nothing that is read breaks the reader."""
+"""Schedule files round-trip, and no input crashes the reader."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def _broken_value(random: Random, text: str) -> bytes:
     return json.dumps(document).encode()
 
 
-def test_whatever_is_read_is_a_schedule_or_is_refused_in_one_sentence() -> None:
+def test_any_input_gives_a_schedule_or_a_one_sentence_error() -> None:
     random = Random(20261)
     texts = documents()
     accepted = refused = 0
@@ -122,7 +122,7 @@ def test_whatever_is_read_is_a_schedule_or_is_refused_in_one_sentence() -> None:
     assert refused > FUZZED / 2
 
 
-def test_whatever_is_read_can_be_run() -> None:
+def test_every_accepted_schedule_can_be_run() -> None:
     random = Random(7)
     texts = [text for text in documents() if "Rough" in text]
     ran = 0

@@ -1,4 +1,4 @@
-"""The determinism check passes honest systems, and catches every way of cheating that it knows of."""
+"""The determinism check passes deterministic systems, and catches each known source of nondeterminism."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_planted_divergence_is_caught_and_explained(reference: str, cause: str
     assert cause in found.cause
     assert found.left is not None
     assert found.right is not None
-    # The first event that differs is the server's answer, whatever it is made of; all before it is alike.
+    # The first differing event is the server's response.
     assert (found.left.kind, found.left.host) == (found.right.kind, found.right.host) == ("send", "n1")
     assert found.left.detail != found.right.detail
     assert found.before[-1].kind == "deliver"
@@ -57,8 +57,8 @@ def test_a_planted_divergence_is_caught_and_explained(reference: str, cause: str
     assert [line for line in lines if line.strip() == found.left_stack[-1]]
 
 
-def test_what_an_installed_package_keeps_is_named_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As libraries do that find out once whether there is IPv6."""
+def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Some libraries cache whether IPv6 is available in this way."""
     planted = (PLANTED / "cached_function.py").read_text()
     first, last = planted.index("@functools"), planted.index("async def serve")
     packages = tmp_path / "site-packages"
@@ -83,7 +83,7 @@ def test_another_interpreter_runs_the_second_half_and_is_named_if_it_matters() -
     assert "interpreter.py:" in found.right_stack[-1]
 
 
-def test_what_happened_in_runs_that_were_alike_is_counted() -> None:
+def test_the_report_counts_faults_and_injection_points() -> None:
     report = check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=12, faults="pause,partition")
     assert report.differing == ()
     assert set(report.struck) <= {"pause", "partition"}
@@ -98,7 +98,7 @@ def test_a_check_that_is_asked_to_stop_says_how_far_it_came() -> None:
     assert report.divergence is None
 
 
-def test_a_process_that_cannot_work_says_why(tmp_path: Path) -> None:
+def test_a_failing_worker_reports_its_error(tmp_path: Path) -> None:
     broken = tmp_path / "broken_there.py"
     broken.write_text(
         "import os\n"

@@ -60,13 +60,13 @@ def failing(scenario=Replacer, target="n1", **settings):
     return record
 
 
-def test_no_is_said_after_every_state_was_tried():
+def test_the_answer_is_no_only_after_every_state_was_tried():
     check = check_on_ext4(failing(), Replacer)
     assert check == Ext4Check("no", 4)
     assert "Does not occur under ext4 at this point: all 4 disk states" in ext4_lines(check)[0]
 
 
-def test_yes_is_said_if_any_state_fails():
+def test_the_answer_is_yes_if_any_state_fails():
     check = check_on_ext4(failing(exists=False), Replacer)
     assert check.runs > 1, "the first state passes"
     assert ext4_lines(check) == ["Also occurs under ext4."]
@@ -109,7 +109,7 @@ def test_a_power_loss_that_waits_for_unsynced_data_strikes_at_the_same_point():
     assert check_on_ext4(run(Schedule("x", 0, (loss,)), Creator), Creator) == Ext4Check("no", 1)
 
 
-def test_nothing_is_said_without_a_power_loss():
+def test_there_is_no_check_without_a_power_loss():
     class Forgetful(Replacer):
         hosts = {"n1": lambda host: replacer(host) if host.incarnation == 1 else 1 / 0}  # noqa: RUF012
 

@@ -1,4 +1,4 @@
-"""A failure that was found is in a file from then on, whenever the process ends."""
+"""A failure is saved as soon as it is found, so it survives the death of the process."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def failing() -> Record:
     return record
 
 
-def test_the_file_holds_the_failure_before_shrinking_and_ever_smaller_ones_until_the_last(
+def test_the_failure_is_saved_before_during_and_after_shrinking(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(finding, "SAVE_EVERY", 0.0)
@@ -37,7 +37,7 @@ def test_the_file_holds_the_failure_before_shrinking_and_ever_smaller_ones_until
     sizes: list[int] = []
 
     def look() -> None:
-        """What a process that ended now would leave."""
+        """Record the files that would remain if the process died now."""
         (path,) = tmp_path.iterdir()
         assert [path] == told
         filed = codec.read(path, Forgetful)
@@ -53,7 +53,7 @@ def test_the_file_holds_the_failure_before_shrinking_and_ever_smaller_ones_until
     assert done.path.name == f"TestIt-{done.record.digest[:8]}.json"
 
 
-def test_the_decisions_of_noise_that_went_are_counted_with_the_actions(tmp_path: Path) -> None:
+def test_the_summary_counts_removed_noise_decisions(tmp_path: Path) -> None:
     slow = tuple(DiskNoise("n1", number, 0.001) for number in (1, 2))
     record = run(failing().schedule.replace(overrides=slow), Forgetful)
     done = found(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
@@ -69,7 +69,7 @@ class NeverStarts(Forgetful):
     hosts = dict.fromkeys(Forgetful.hosts, crashes_at_once)
 
 
-def test_a_failure_that_needs_no_action_says_so_where_the_actions_would_stand(tmp_path: Path) -> None:
+def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = found(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     assert done.lines()[-3] == "    (no action is needed)"
 
@@ -109,7 +109,7 @@ TestIt = machine(Forgetful).TestCase
 
 
 def ended_while_shrinking(folder: Path, way: str, end: signal.Signals) -> tuple[int, str, str]:
-    """The exit code of a process that gets a signal while it shrinks, what it said before that, and what it said then."""
+    """Signal a process while it shrinks.  Return its exit code and its output before and after the signal."""
     (folder / "test_it.py").write_text(TEST)
     command = [sys.executable, "-c", SHRINKS_FOR_EVER, str(Path(__file__).parent), way]
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
@@ -133,22 +133,22 @@ def test_a_process_that_is_ended_while_it_shrinks_leaves_a_file_that_fails_again
     assert record.digest == filed.failure.digest
 
 
-def test_a_command_that_is_asked_to_end_while_it_shrinks_says_what_it_has(tmp_path: Path) -> None:
+def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path) -> None:
     code, _, said = ended_while_shrinking(tmp_path, "explore", signal.SIGTERM)
     assert code == 1
-    assert "interrupted, `killpoint shrink` goes on" in said
+    assert "interrupted, continue with `killpoint shrink`" in said
     (path,) = (tmp_path / ".killpoint").glob("*.json")
     assert not path.name.endswith(UNSHRUNK)
     assert f"Replay:   killpoint replay {path.relative_to(tmp_path)}" in said
 
 
-def test_shrinking_ends_with_its_time_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shrinking_reports_reaching_its_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = failing()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     done = found(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
     assert done.shrunk.runs == 0
     assert done.record is record
-    assert "its time was the limit, `killpoint shrink` goes on" in "".join(done.lines())
+    assert "reached the time limit, continue with `killpoint shrink`" in "".join(done.lines())
     monkeypatch.setenv("KILLPOINT_SHRINKING", "soon")
     with pytest.raises(ValueError, match="KILLPOINT_SHRINKING is 'soon': give the seconds"):
         limit()
@@ -156,7 +156,7 @@ def test_shrinking_ends_with_its_time_and_says_so(tmp_path: Path, monkeypatch: p
     assert limit() == finding.LIMIT
 
 
-def test_where_shrinking_goes_on_counts_only_for_the_run_that_was_saved() -> None:
+def test_the_resume_step_applies_only_to_the_saved_run() -> None:
     record = failing()
     same = codec.Failure("it", "lost", "", record.digest)
     noted = codec.Filed(record.schedule, same, {finding.STEP: "7"})
@@ -167,7 +167,7 @@ def test_where_shrinking_goes_on_counts_only_for_the_run_that_was_saved() -> Non
     assert finding.next_step(codec.Filed(record.schedule, None, {finding.STEP: "7"}), record) == 0
 
 
-def test_a_test_goes_on_shrinking_where_an_earlier_one_was_cut_off(tmp_path: Path) -> None:
+def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     record = failing()
     left = finding.save(record, Forgetful, tmp_path, "TestForgetful")
     left = left.rename(left.with_suffix(".unshrunk.json"))

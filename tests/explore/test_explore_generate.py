@@ -1,4 +1,4 @@
-"""What schedules look like that the generator draws."""
+"""The contents of generated schedules."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_schedule_depends_on_its_seed_and_number_only() -> None:
 
 
 @pytest.mark.parametrize("scenario", [OneServer, Rough, ReplicatedRegister, CivicTrust])
-def test_schedules_speak_only_of_what_the_scenario_has(scenario: type[Scenario]) -> None:
+def test_schedules_use_only_what_the_scenario_declares(scenario: type[Scenario]) -> None:
     for number in range(MANY // 3):
         assert list(strangers(generate(scenario, 1, number), scenario)) == []
 
@@ -46,7 +46,7 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
     for number in range(MANY):
         kinds = {a.fault.kind() for a in generate(Rough, 3, number).actions if isinstance(a, Inject)}
         with_kind.update(kinds)
-    del with_kind["duplicate"], with_kind["reorder"]  # stragglers, which every scenario with faults has
+    del with_kind["duplicate"], with_kind["reorder"]  # every scenario with faults gets these from `late-messages`
     assert set(with_kind) == {"kill", "power-loss", "pause", "partition", "compromise-key"}
     assert all(MANY * 0.1 < times < MANY * 0.9 for times in with_kind.values())
 
@@ -74,7 +74,7 @@ def test_settings_take_each_of_their_values() -> None:
     assert {generate(Rough, 9, number).settings["batch"] for number in range(40)} == {64, 1}
 
 
-def test_budget_and_mutant_are_taken_over() -> None:
+def test_budget_and_mutant_are_stored_in_the_schedule() -> None:
     assert generate(Rough, 0, 0, budget="unlimited").budget == "unlimited"
     assert generate(CivicTrust, 0, 0, mutant="ack-before-fsync").mutant == "ack-before-fsync"
     assert {generate(Rough, 0, number).budget for number in range(40)} == {"quorum-safe", "unlimited"}
@@ -99,12 +99,12 @@ def test_a_scenario_without_operations_is_refused_by_name() -> None:
         ({"faults": faults.key_compromise()}, "has key_compromise"),
     ],
 )
-def test_a_scenario_that_cannot_be_struck_is_refused(attributes: dict[str, object], complaint: str) -> None:
+def test_a_scenario_with_unusable_faults_is_refused(attributes: dict[str, object], complaint: str) -> None:
     with pytest.raises(ScenarioError, match=complaint):
         generate(type("Odd", (OneServer,), attributes), 0, 0)
 
 
-def test_pools_hold_simple_values_and_are_the_same_twice() -> None:
+def test_pools_hold_simple_values_and_are_deterministic() -> None:
     strategy = Rough.operations()["write"].arguments["value"]
     pool = argument_pool(strategy)
     assert set(pool) == set(range(1, 10))

@@ -1,4 +1,4 @@
-"""Scenarios as Hypothesis machines: what a test made by `machine` does, without pytest's plugin."""
+"""The behaviour of a test created by `machine`, without the pytest plugin."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ STALE = Schedule(
 
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
-    """These tests are about what is told of a failure, not about how small it gets."""
+    """Limit shrinking, because these tests check the failure report and not its size."""
     monkeypatch.setattr("killpoint.explore.shrink.BUDGET", 150)
 
 
@@ -84,7 +84,7 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     lines = str(failed).splitlines()
     assert lines[0].startswith("Linearizable(Register) fails: ")
     (middle,) = [place for place, line in enumerate(lines) if line.startswith("Shrunk from ")]
-    limit = r"(; its runs were the limit, `killpoint shrink` goes on)?"  # which is a low one here
+    limit = r"(; reached the run limit, continue with `killpoint shrink`)?"  # the limit is low in these tests
     pattern = rf"Shrunk from \d+ actions to [234] \(\d+ runs, \d+\.\d s{limit}\), confirmed in a fresh process; noise 0:"
     assert re.fullmatch(pattern, lines[middle])
     assert 2 <= len(lines[middle + 1 : -3]) <= 4
@@ -121,7 +121,7 @@ def test_a_failure_that_is_known_fails_at_once_and_again() -> None:
     assert f"Has failed before: {first.path}; noise 0:" in str(again)
 
 
-def test_what_the_command_line_has_found_fails_the_test_too() -> None:
+def test_a_failure_saved_by_the_command_line_fails_the_test_too() -> None:
     path = save(stale_read(), ReplicatedRegister, Path(".killpoint"), ReplicatedRegister.label())
     failed = failure(machine(ReplicatedRegister), Options(examples=1, test="TestStale"))
     assert failed.path == path
@@ -130,14 +130,14 @@ def test_what_the_command_line_has_found_fails_the_test_too() -> None:
     assert "Has failed before" not in str(failure(machine(ReplicatedRegister, budget=other), Options(seed=1)))
 
 
-def test_what_is_no_longer_a_schedule_of_the_scenario_is_not_replayed_from_the_folder_of_failures() -> None:
+def test_a_saved_failure_that_no_longer_fits_is_skipped() -> None:
     record = stale_read()
     save(record, ReplicatedRegister, Path(".killpoint"), "TestOneServer")
     Path(".killpoint/TestOneServer-0.json").write_text("{")
     assert outcome(machine(OneServer), Options(examples=3)).wasSuccessful()
 
 
-def test_a_property_that_was_given_twice_is_told_once() -> None:
+def test_a_duplicate_property_is_reported_once() -> None:
     record = stale_read()
     twice = msgspec.structs.replace(record, verdicts=(*record.verdicts, *record.verdicts))
     assert failing_lines(twice) == failing_lines(record) != []
@@ -184,7 +184,7 @@ def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replaye
     assert "regression corpus" not in told
 
 
-def test_a_corpus_serves_from_whatever_folder_the_tests_are_started(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_corpus_works_from_any_working_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     source = sys.modules[ReplicatedRegister.__module__].__file__
     assert source is not None
     Path("project").mkdir()
@@ -197,14 +197,14 @@ def test_a_corpus_serves_from_whatever_folder_the_tests_are_started(monkeypatch:
     assert failure(machine(ReplicatedRegister), Options(corpus=path.parent, examples=1)).path == path
 
 
-def test_a_corpus_with_a_file_that_is_no_schedule_is_an_error() -> None:
+def test_an_invalid_file_in_the_corpus_is_an_error() -> None:
     Path("corpus").mkdir()
     Path("corpus/rotten.json").write_text('{"format": ')
     (_, complaint), *_ = outcome(machine(OneServer), Options(corpus=Path("corpus"), examples=1)).errors
     assert "rotten.json, line 1: the file is cut off here" in complaint
 
 
-def test_a_failure_of_another_kind_than_was_noted_says_so() -> None:
+def test_a_replay_that_fails_differently_reports_the_change() -> None:
     record = stale_read()
     codec.write(Path("x.json"), record.schedule, failure=codec.Failure("NoCrash", "crash", "", ""))
     failed = failure(machine(ReplicatedRegister), Options(replay=Path("x.json")))
@@ -231,7 +231,7 @@ def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     assert "compromise-key never struck" in options.notes["vacuous"]
 
 
-def test_a_failure_that_a_fresh_process_does_not_see_is_told_to_be_unconfirmed() -> None:
+def test_a_failure_that_a_fresh_process_misses_is_reported_as_unconfirmed() -> None:
     failed = failure(machine(Leaky), Options(seed=1))
     assert "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)" in str(failed)
 

@@ -1,4 +1,4 @@
-"""Schedules that are drawn and then brought into a pattern: pairs of crashes, and bursts of calls."""
+"""Rewrites of drawn schedules: pairs of crashes, and bursts of calls."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ OTHERS = (Call(0.1, "c1", "write"), Inject(0.2, Pause(target="a")), Inject(0.3, 
 
 
 def pairs(number: int, fault: Kill | PowerLoss, hosts: tuple[str, ...] = HOSTS) -> list[Inject]:
-    """What stands in the place of a crash."""
+    """Return the actions that replace one crash."""
     changed = list(pair_crashes((*OTHERS, Inject(0.4, fault)), hosts, {"log"}, Random(number)))
     assert tuple(changed[:3]) == OTHERS
     assert all(isinstance(action, Inject) for action in changed[3:])
     return changed[3:]  # type: ignore[return-value]
 
 
-def test_a_crash_becomes_two_of_which_the_first_takes_what_was_not_synced() -> None:
+def test_a_crash_becomes_a_pair_whose_first_loses_unsynced_data() -> None:
     for number in range(60):
         first, second = pairs(number, Kill(target="leader", duration=0.5))
         assert first.boundary is not None
@@ -46,7 +46,7 @@ def test_both_crashes_strike_a_host_that_is_alone() -> None:
 
 
 async def trusting(host):
-    """Syncs every write before it answers, but not what it finds when it starts."""
+    """Sync every write before responding, but do not sync the data found at startup."""
     disk = host.disk
     values = (await disk.read("log")).strip(b"\0").split() if await disk.exists("log") else []
     while True:
@@ -71,12 +71,12 @@ class Trusting(OneServer):
 ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
 
 
-def test_rounds_of_relapses_often_show_that_recovery_does_not_sync() -> None:
+def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     failures = [run(generate(Trusting, 1, number), Trusting).failure for number in ROUNDS]
     assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(ROUNDS) / 10
 
 
-def test_there_are_no_relapses_of_hosts_that_the_scenario_does_not_crash_in_both_ways() -> None:
+def test_double_crashes_need_both_kills_and_power_losses() -> None:
     outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])
     for mix in (faults.kills(), faults.kills() | outside):
         scenario = type("Spared", (Trusting,), {"faults": mix, "outsiders": {"log": trusting}})
@@ -84,7 +84,7 @@ def test_there_are_no_relapses_of_hosts_that_the_scenario_does_not_crash_in_both
         assert {fault.target for fault in drawn if isinstance(fault, PowerLoss)} <= {"log"}
 
 
-def test_calls_come_together_and_are_the_same_in_the_same_order() -> None:
+def test_bursts_keep_the_calls_and_their_order() -> None:
     calls = [Call(0.1 * number, "c1", "write", {"value": number}) for number in range(1, 25)]
     for number in range(20):
         changed = group_calls((*calls, OTHERS[1]), ("c1", "c2", "c3"), Random(number))
@@ -97,7 +97,7 @@ def test_calls_come_together_and_are_the_same_in_the_same_order() -> None:
         assert all(action.at <= later.at for action, later in pairwise(changed))
 
 
-def test_while_they_come_disks_are_mostly_slow_and_messages_sometimes_come_twice() -> None:
+def test_bursts_usually_slow_the_disks_and_sometimes_duplicate_messages() -> None:
     noises = [add_burst_noise(Noise(latency=1.0), Random(number)) for number in range(200)]
     assert {noise.latency for noise in noises} == {1.0}
     assert 100 < sum(noise.disk >= 1.0 for noise in noises) < 180

@@ -1,4 +1,4 @@
-"""A run to look at: replayed, compared with what was noted, asked what the hosts were at a moment."""
+"""Inspecting a saved run: replay, comparison with the saved failure, and the state of hosts at a given time."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_a_saved_failure_is_the_same_failure_and_the_identical_run(lost: Run) ->
         (LOST.replace(actions=()), None, "passes", None),
     ],
 )
-def test_a_replay_says_how_it_compares_with_what_was_noted(
+def test_a_replay_is_compared_with_the_saved_failure(
     tmp_path: Path, schedule: Schedule, noted: Failure | None, comparison: str, identical: bool | None
 ) -> None:
     codec.write(tmp_path / "s.json", schedule, failure=noted)
@@ -125,7 +125,7 @@ def test_times_are_read_in_the_units_that_people_write(text: str | float, second
 
 
 @pytest.mark.parametrize("text", ["", "soon", "3 h", "-1", "1e3", -1.0, float("nan"), float("inf")])
-def test_what_is_no_time_is_refused(text: str | float) -> None:
+def test_an_invalid_time_is_refused(text: str | float) -> None:
     with pytest.raises(ValueError, match="no time"):
         parse_time(text)
 
@@ -202,7 +202,7 @@ def test_a_run_in_which_everything_holds_has_nothing_to_explain() -> None:
     assert Run(run(LOST.replace(actions=()), Forgetful), Forgetful).explain() is None
 
 
-def test_a_crash_is_explained_by_what_led_to_it() -> None:
+def test_a_crash_is_explained_by_its_causal_past() -> None:
     async def brittle(host: Host) -> None:
         while True:
             message = await host.receive()

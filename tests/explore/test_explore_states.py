@@ -1,4 +1,4 @@
-"""Visiting every state: all of them, the shortest way to a wrong one, and bounds that are told."""
+"""The exhaustive search visits every state, finds the shortest path to a violation, and reports its limits."""
 
 from typing import NamedTuple
 
@@ -9,7 +9,7 @@ from killpoint.properties.verdict import Status
 
 
 class Jugs(StateSpace):
-    """Jugs of three and five litres; `wanted` litres in the larger are wrong."""
+    """The puzzle of the three and five litre jugs.  Having `wanted` litres in the larger jug is the violation."""
 
     def __init__(self, wanted=-1):
         self.wanted = wanted
@@ -45,7 +45,7 @@ def test_every_state_is_visited_once():
     assert len(set(seen)) == len(seen) == 16
 
 
-def test_the_shortest_way_to_a_wrong_state_is_told():
+def test_the_shortest_path_to_a_violation_is_reported():
     visited = visit(Jugs(wanted=4))
     assert (visited.status, visited.wrong, visited.depth) == (Status.INVALID, "4 litres", 6)
     state, space = (0, 0), Jugs()
@@ -55,7 +55,7 @@ def test_the_shortest_way_to_a_wrong_state_is_told():
     assert len(visited.path) == 6
 
 
-def test_a_wrong_beginning_needs_no_step():
+def test_a_violation_in_the_initial_state_has_an_empty_path():
     assert visit(Jugs(wanted=0)).path == ()
     assert visit(Jugs(wanted=0)).status is Status.INVALID
 
@@ -73,12 +73,12 @@ class Endless(StateSpace):
         return ""
 
 
-def test_as_many_states_as_there_may_be_are_all():
+def test_a_space_exactly_at_the_limit_is_complete():
     assert visit(Jugs(), most=16).status is Status.VALID
     assert visit(Jugs(), most=15).status is Status.UNKNOWN
 
 
-def test_bounds_leave_it_undecided():
+def test_reaching_a_limit_gives_unknown():
     assert visit(Endless(), most=100).status is Status.UNKNOWN
     told = []
     visited = visit(Endless(), stop=lambda: len(told) == 3, tell=lambda *seen: told.append(seen))
@@ -87,12 +87,12 @@ def test_bounds_leave_it_undecided():
 
 
 class Loose(NamedTuple):
-    """Holds what no message could hold."""
+    """A state space whose state has an unsupported type."""
 
     value: object
 
 
-def test_what_cannot_be_compared_is_refused():
+def test_a_state_of_an_unsupported_type_is_refused():
     class Strange(Endless):
         def initial(self):
             return Loose(object())

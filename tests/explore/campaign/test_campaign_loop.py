@@ -1,4 +1,4 @@
-"""Searching and shrinking: planted bugs are found, and come out small."""
+"""The campaign loop finds planted bugs, and the shrinker makes them small."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from killpoint.sim.session import run
 
 @cache
 def first_failure(seed: int) -> Record:
-    """Several tests begin with it, and it is the same each time."""
+    """Return a cached failure that several tests start from."""
     record = search(ReplicatedRegister, seed=seed, examples=50)
     assert record is not None
     return record
@@ -49,7 +49,7 @@ def test_a_system_without_a_bug_passes() -> None:
     assert seen == list(range(40))
 
 
-def test_a_campaign_goes_on_where_it_stopped() -> None:
+def test_a_campaign_resumes_where_it_stopped() -> None:
     def digests(first: int, examples: int) -> list[str]:
         found: list[str] = []
         search(OneServer, seed=3, examples=examples, first=first, each=lambda _, record: found.append(record.digest))
@@ -103,7 +103,7 @@ def test_shrinking_twice_gives_the_same_schedule() -> None:
     assert one.runs == other.runs
 
 
-def test_shrinking_keeps_within_its_budget_and_says_what_it_had_to_begin_with() -> None:
+def test_shrinking_respects_its_budget_and_reports_the_original_size() -> None:
     found = first_failure(3)
     shrunk = shrink(ReplicatedRegister, found, budget=7)
     assert shrunk.runs <= 7
@@ -161,7 +161,7 @@ def test_shrinking_a_host_that_hangs_hangs_twice_at_most(monkeypatch: pytest.Mon
 
 
 async def done_soon_or_never(host: Host) -> None:
-    """Says that it is done after a second unless it was told to be quiet; told to break, it breaks unless it is quiet."""
+    """Report "done" after a second, or crash on request.  The message "quiet" suppresses both."""
     quiet = False
     while True:
         with trio.move_on_after(1.0) as waited:
@@ -175,7 +175,7 @@ async def done_soon_or_never(host: Host) -> None:
 
 
 class Finishes:
-    """Some host says that it is done, sooner or later: of a run that was cut short nobody knows."""
+    """A liveness property: some host eventually reports "done"."""
 
     name = "Finishes"
 
@@ -195,7 +195,7 @@ class Finishes:
 
 
 class Told(Scenario):
-    """One host and its two orders."""
+    """One host, with an operation for each of its two messages."""
 
     hosts: ClassVar = {"n1": done_soon_or_never}
     clients = 1
@@ -206,7 +206,7 @@ class Told(Scenario):
         client.send("n1", order)
 
 
-def test_a_run_that_crashed_before_its_end_does_not_stand_for_one_that_never_got_done() -> None:
+def test_a_crash_is_not_accepted_in_place_of_a_liveness_failure() -> None:
     orders = (Call(0.2, "c1", "tell", {"order": "quiet"}), Call(0.3, "c1", "tell", {"order": "break"}))
     record = run(Schedule("Told", 1, orders), Told)
     assert record.failure is not None
@@ -221,7 +221,7 @@ def test_a_run_that_crashed_before_its_end_does_not_stand_for_one_that_never_got
 
 
 async def hasty(host: Host) -> None:
-    """Confirms what is written two milliseconds before it is on disk."""
+    """Acknowledge each write two milliseconds before it is durable."""
     value = int(await host.disk.read("value")) if await host.disk.exists("value") else None
     while True:
         message = await host.receive()
@@ -237,13 +237,13 @@ async def hasty(host: Host) -> None:
 
 
 class Hasty(OneServer):
-    """Only a kill within these two milliseconds shows it."""
+    """A bug that only a kill within those two milliseconds exposes."""
 
     hosts: ClassVar = {"n1": hasty}
     faults = faults.kills()
 
 
-def test_a_fault_that_noise_made_room_for_finds_its_moment_in_a_quiet_run() -> None:
+def test_a_fault_that_needed_noise_is_retimed_without_it() -> None:
     actions = (Call(0.0, "c1", "write", {"value": 1}), Inject(0.0525, Kill(target="n1", duration=0.1)), Call(1.0, "c1", "read"))
     late = MessageNoise("c1", "n1", 1, 0.0, 0, delay=0.05)
     record = run(Schedule("hasty", seed=1, actions=actions, overrides=(late,)), Hasty)

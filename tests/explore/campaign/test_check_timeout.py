@@ -1,4 +1,4 @@
-"""Judging that takes long says what is being judged, how far it is, and what would help; and it ends."""
+"""A slow check reports its progress, and ends at its time limit."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from killpoint.sim.session import run
 
 
 class Notes(Specification):
-    """Keys with values, as a beginner would specify them."""
+    """A key-value specification as a beginner would write it."""
 
     initial = ()
 
@@ -47,7 +47,7 @@ class Notes(Specification):
 
 
 def crashed_writes(number):
-    """Writes of which nobody knows whether they happened, then a reader who sees them in an order that cannot be."""
+    """Return writes with unknown outcomes, followed by reads that see them in an impossible order."""
     events = [Invoke(n, n / 100, f"w{n}", n, "write", ("ab"[n % 2], n)) for n in range(1, number + 1)]
     for n, value in enumerate((2, 4, 2, 6, 4, 2), number + 1):
         events.append(Invoke(2 * n, n / 100, "r", n, "read", "a"))
@@ -56,40 +56,40 @@ def crashed_writes(number):
 
 
 def impatient(tell=lambda _line: None, **limits):
-    """One whose clock runs three seconds on whenever it is looked at."""
+    """Return a `Patience` whose clock advances three seconds on every reading."""
     clock = iter(range(0, 10**9, 3))
     return Patience(tell, clock=lambda: next(clock), **limits)
 
 
 @pytest.fixture
 def told():
-    """What is told."""
+    """Collect the progress lines."""
     lines = []
     with listening(impatient(lines.append)):
         yield lines
 
 
-def test_a_long_search_says_what_it_judges_and_what_would_help(told):
+def test_a_long_search_reports_its_progress_with_a_hint(told):
     Linearizable(Notes(), budget=3000).judge(crashed_writes(10).operations)
     assert told
-    assert told[0].startswith("judging for 6 s: 16 operations by Notes; ")
+    assert told[0].startswith("checking for 6 s: 16 operations by Notes; ")
     assert "it may help to give Notes a method `partition` (if it has parts, such as keys), `pure` (for reads), `may_enable`" in told[0]
 
 
-def test_it_is_told_again_every_ten_seconds(told):
+def test_progress_is_repeated_every_ten_seconds(told):
     Linearizable(Notes(), budget=200_000).judge(crashed_writes(14).operations)
     seconds = [int(line.split()[2]) for line in told]
     assert len(seconds) > 3
     assert all(8 <= later - earlier <= 12 for earlier, later in pairwise(seconds[1:]))
 
 
-def test_nothing_is_told_of_what_is_decided_soon(told):
+def test_a_quick_check_reports_no_progress(told):
     history = History([Invoke(1, 0.0, "a", 1, "put", ("x", 1)), Complete(2, 0.1, "a", 1, Outcome.OK)])
     Linearizable(KeyValue()).judge(history.operations)
     assert told == []
 
 
-def test_whoever_orders_operations_of_each_process_only_says_so(told):
+def test_a_sequential_consistency_search_names_its_model(told):
     SequentiallyConsistent(Notes(), budget=30_000).judge(crashed_writes(14).operations)
     assert any("operations by Notes, in any order that each process allows; " in line for line in told)
 
@@ -102,7 +102,7 @@ def test_a_search_without_a_limit_of_its_own_is_ended():
 
 
 class Endless:
-    """A property whose author forgot to end a loop."""
+    """A property with an infinite loop."""
 
     name = "Endless"
     kinds = ()
@@ -122,7 +122,7 @@ class Patient(OneServer):
     properties: ClassVar = [Endless(), Linearizable(Notes())]
 
 
-def test_a_property_that_does_not_end_is_unknown_and_the_others_are_judged():
+def test_an_endless_property_is_unknown_and_the_others_are_checked():
     lines = []
     patience = impatient(lines.append, limit=20.0)
     with listening(patience), ticking(patience.look):
@@ -132,13 +132,13 @@ def test_a_property_that_does_not_end_is_unknown_and_the_others_are_judged():
         "Endless": "unknown",
         "Linearizable(Notes)": "valid",
     }
-    assert lines[0].startswith("judging for 6 s: the property Endless, ")
+    assert lines[0].startswith("checking for 6 s: the property Endless, ")
     assert signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
     assert signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
 
 
 class Stuck:
-    """A property that does not come back from the first operation that ends."""
+    """A property that hangs on the first completed operation."""
 
     name = "Stuck"
     kinds = (Complete,)
@@ -161,7 +161,7 @@ class Feeding(OneServer):
 
 
 @pytest.mark.parametrize("stopped", [False, True])
-def test_a_property_that_does_not_come_back_from_an_event_is_unknown_and_the_run_goes_on(stopped, monkeypatch):
+def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch):
     monkeypatch.setattr(watching, "stop", lambda: stopped)
     patience = Patience(lambda _line: None, limit=float("inf") if stopped else 0.3)
     schedule = Schedule("Feeding", 1, (Call(0.1, "c1", "write", {"value": 1}), Call(0.2, "c1", "read")), budget="unlimited")
@@ -178,7 +178,7 @@ def test_a_property_that_does_not_come_back_from_an_event_is_unknown_and_the_run
     assert len(record.history.operations) == 2
 
 
-def test_who_asks_to_stop_does_not_wait_for_what_is_judged(monkeypatch):
+def test_a_stop_request_interrupts_the_check(monkeypatch):
     monkeypatch.setattr(watching, "stop", lambda: True)
     patience = impatient()
     with listening(patience), ticking(patience.look):
@@ -186,9 +186,9 @@ def test_who_asks_to_stop_does_not_wait_for_what_is_judged(monkeypatch):
     assert record.verdicts[1].reason == "not decided when it was stopped, after 3 s"
 
 
-def test_somebody_elses_alarm_is_left_alone():
+def test_an_existing_alarm_handler_is_left_alone():
     def theirs(_number, _frame):
-        """What another library does with it."""
+        """Stand in for another library's signal handler."""
 
     before = signal.signal(signal.SIGALRM, theirs)
     try:
@@ -199,7 +199,7 @@ def test_somebody_elses_alarm_is_left_alone():
         signal.signal(signal.SIGALRM, before)
 
 
-def test_looking_for_places_to_strike_judges_nothing():
+def test_calibration_checks_no_properties():
     assert crossings(Patient) == crossings(OneServer)
 
 

@@ -1,4 +1,4 @@
-"""How much of what a campaign meets is new."""
+"""Counting the new situations that a campaign reaches."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def tally(**struck: dict[str, int]) -> Tally:
     return Tally(struck=struck, operations={"read": {"ok": 3}}, boundaries={"send": 5})
 
 
-def test_situations_are_blows_by_phase_in_pairs_and_what_came_of_operations() -> None:
+def test_situations_are_fault_pairs_by_phase_and_operation_outcomes() -> None:
     found = set(situations(tally(kill={"busy": 2, "idle": 0}, pause={"idle": 1})))
     kill, pause = ("kill", "busy"), ("pause", "idle")
     assert found == {(kill,), (pause,), (kill, pause), ("read", "ok", 2), ("send", 3)}
@@ -26,7 +26,7 @@ def test_boundaries_count_by_order_of_magnitude() -> None:
     assert few == more != many
 
 
-def test_what_is_met_again_is_not_new() -> None:
+def test_a_repeated_situation_is_not_new() -> None:
     novelty = Novelty()
     assert str(novelty) == ""
     assert novelty.add(tally(kill={"busy": 1})) == 3
@@ -34,10 +34,10 @@ def test_what_is_met_again_is_not_new() -> None:
     assert novelty.add(tally(kill={"busy": 1}, pause={"busy": 1})) == 2
     assert novelty.add(tally(pause={"busy": 1})) == 0
     assert novelty.lately == (2, 1)
-    assert str(novelty).startswith("1 schedule of the last 2 met a situation that none before had")
+    assert str(novelty).startswith("1 schedule of the last 2 reached a new situation")
     novelty.add(tally(pause={"busy": 1}))
     novelty.add(tally(pause={"busy": 1}))
-    assert str(novelty).startswith("None of the last 3 met a situation that none before had")
+    assert str(novelty).startswith("None of the last 3 reached a new situation")
 
 
 def test_a_small_system_soon_shows_nothing_new() -> None:

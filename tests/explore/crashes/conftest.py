@@ -1,4 +1,4 @@
-"""A folder of its own for each test, and no watchdog: its thread would keep processes from being copied."""
+"""Give each test its own folder, and disable the watchdog, whose thread would prevent forking."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from killpoint.sim.scenario import Scenario
 
 @pytest.fixture
 def written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Written]:
-    """Write a text to a file of this name, and find the scenario in it."""
+    """Return a function that writes source code to a file and loads its scenario."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
     monkeypatch.setattr(watchdog, "limit", 0.0)

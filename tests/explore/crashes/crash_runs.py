@@ -1,4 +1,4 @@
-"""What these tests crash, the guide's store, right and with one detail taken out, and its plain script; and how."""
+"""The subjects of the crash tests: the guide's store with and without bugs, and the guide's plain script."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from killpoint.explore.crashes.workload import workload
 from killpoint.sim.scenario import Scenario
 
 Written = Callable[[str, str], type[Scenario]]
-"""Writes a text to a file of this name, and finds the scenario in it."""
+"""A function that writes source code to a file and loads its scenario."""
 
 GUIDE = (Path(__file__).parents[3] / "docs" / "guide.md").read_text(encoding="utf-8")
 
@@ -30,7 +30,7 @@ STORE = WRONG.replace('nursery.start_soon(log.sync)  # the bug: "done" does not 
 NAMELESS = STORE.replace('await self.disk.fsync_directory("wal")', "pass")
 READ_NOT_SYNCED = STORE.replace("truncate(PATH, good)\n        await self.sync()\n", "truncate(PATH, good)\n")
 TWICE = STORE.replace("if (key, value) not in log.entries:", "if True:")
-"""Details taken out: the log's name is synced; recovery syncs what it read; a put that comes twice is carried out once."""
+"""Variants that each omit one safeguard: syncing the log's name, syncing after recovery, or deduplicating puts."""
 
 JOURNAL = _block("# journal.py")
 """The guide's plain script, which is wrong."""

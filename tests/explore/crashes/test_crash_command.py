@@ -1,4 +1,4 @@
-"""`killpoint crashes`: its table, its exit codes, and how it goes on where it was interrupted."""
+"""`killpoint crashes`: its table, its exit codes, and `--resume`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_a_script_that_loses_an_entry_fails_and_its_schedule_replays(written: Wr
     assert not list(Path(".killpoint").glob("*unshrunk*"))
 
 
-def test_an_interrupted_survey_goes_on_to_the_same_table(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_resumed_sweep_gives_the_same_table(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     script = written("quiet", "def main():\n    for n in range(3):\n        open('f', 'a').write('x')\ndef check(): pass\n")
     whole = json.loads(told(capsys, "quiet.py", "--json")[1])
     names = ("scenario", "mutant", "operations", "seed", "samples", "again", "noise", "together", "exhaustive", "most")
@@ -53,16 +53,16 @@ def test_an_interrupted_survey_goes_on_to_the_same_table(written: Written, capsy
     assert (code, f"had {half.total} crashes, and this one has {whole['total']}" in said) == (3, True)
     Path(".killpoint/quiet.crashes.json").unlink()
     code, _, said = told(capsys, "quiet.py", "--resume")
-    assert (code, "there is nothing to go on with" in said) == (3, True)
+    assert (code, "there is no sweep to resume" in said) == (3, True)
 
 
-def test_the_state_of_another_survey_is_refused(tmp_path: Path) -> None:
+def test_the_state_of_another_sweep_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "state.json"
     keep(path, {"seed": 1}, Tally())
     assert kept(path, {"seed": 1}) == Tally()
     with pytest.raises(ValueError, match="seed was 1 then, not 2"):
         kept(path, {"seed": 2})
-    with pytest.raises(ValueError, match="exhaustive was True then, not False"):  # before there was a choice, nothing was left out
+    with pytest.raises(ValueError, match="exhaustive was True then, not False"):  # older sweeps were always exhaustive
         kept(path, {"seed": 1, "exhaustive": False})
     path.write_text("{")
     with pytest.raises(ValueError, match="does not hold the state of an interrupted"):

@@ -1,4 +1,4 @@
-"""A plain script is killed everywhere: what it printed is what it promised, and nothing but its files outlives a crash."""
+"""Crash sweeps of plain scripts: printed lines count as acknowledgements, and only files survive a crash."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_memory_does_not_outlive_a_crash_and_async_functions_work(written: Writt
         ("return 'it is gone'", "it is gone"),
     ],
 )
-def test_what_check_finds_is_told(written: Written, check: str, said: str) -> None:
+def test_the_result_of_check_is_reported(written: Written, check: str, said: str) -> None:
     script = written("found", f"def main(): pass\ndef check():\n    {check}\n")
     failure = run(workload(script, 0), script).failure
     assert failure is not None
@@ -60,5 +60,5 @@ def test_only_a_file_with_both_functions_is_a_script(written: Written) -> None:
     written("journal", JOURNAL)
     assert is_script("journal.py")
     assert find_scenario("journal.py:main") is find_scenario("journal.py")
-    with pytest.raises(UnknownScenarioError, match=r"is no plain script either, which has functions main\(\) and check\(\)"):
+    with pytest.raises(UnknownScenarioError, match=r"does not define the functions main\(\) and check\(\)"):
         written("half", "def main(): pass\n")

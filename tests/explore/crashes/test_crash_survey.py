@@ -1,4 +1,4 @@
-"""A survey finds what each detail of the guide's store is for, and what it does by copying is what schedules do from the beginning."""
+"""A sweep finds the bugs planted in the guide's store, and its forked runs equal replays from the start."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ def test_the_corrected_store_survives_every_crash(written: Written) -> None:
 
 
 @pytest.mark.parametrize("text", [WRONG, NAMELESS], ids=["answers before the sync", "name not synced"])
-def test_what_was_acknowledged_and_not_synced_is_found(written: Written, text: str) -> None:
+def test_an_acknowledged_unsynced_write_is_found(written: Written, text: str) -> None:
     assert "Durable(put)" in failed(surveyed(written("store", text), 10))
 
 
-def test_what_recovery_did_not_sync_is_found_by_a_second_crash(written: Written) -> None:
+def test_a_missing_sync_in_recovery_is_found_by_a_second_crash(written: Written) -> None:
     scenario = written("store", READ_NOT_SYNCED)
     assert failed(surveyed(scenario, 8, seed=3)) == set()
     assert failed(surveyed(scenario, 8, seed=3, again=True)) == {"Linearizable(KeyValue)"}
 
 
-def test_with_noise_messages_come_twice(written: Written) -> None:
+def test_noise_duplicates_messages(written: Written) -> None:
     scenario = written("store", TWICE)
     record = run(workload(scenario, 100, noise=True), scenario)
     assert record.failure is not None
@@ -45,7 +45,7 @@ def test_with_noise_messages_come_twice(written: Written) -> None:
 
 
 @pytest.mark.parametrize("again", [False, True])
-def test_copies_do_what_the_schedule_does_from_the_beginning(written: Written, again: bool) -> None:
+def test_forked_runs_equal_replays_from_the_start(written: Written, again: bool) -> None:
     scenario = written("store", WRONG)
     calls = workload(scenario, 6)
     outcomes = surveyed(scenario, 6, again=again)
@@ -57,7 +57,7 @@ def test_copies_do_what_the_schedule_does_from_the_beginning(written: Written, a
         assert [strike.effect for strike in record.strikes] == ["struck"] * len(outcome.crashes)
 
 
-def test_the_number_of_processes_and_copying_change_nothing(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_outcomes_do_not_depend_on_jobs_or_forking(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = written("store", WRONG)
     outcomes = surveyed(scenario, 4, again=True, jobs=3)
     assert surveyed(scenario, 4, again=True, jobs=1) == outcomes
@@ -66,7 +66,7 @@ def test_the_number_of_processes_and_copying_change_nothing(written: Written, mo
 
 
 @pytest.mark.parametrize(("text", "seed"), [(WRONG, 0), (NAMELESS, 0), (STORE, 1)])
-def test_skipped_crashes_would_have_told_nothing_new(written: Written, monkeypatch: pytest.MonkeyPatch, text: str, seed: int) -> None:
+def test_skipped_crashes_find_nothing_new(written: Written, monkeypatch: pytest.MonkeyPatch, text: str, seed: int) -> None:
     def ways(outcomes: Sequence[Outcome]) -> set[tuple[str, str]]:
         return {(outcome.property, outcome.kind) for outcome in outcomes if outcome.verdict == "invalid"}
 
@@ -78,7 +78,7 @@ def test_skipped_crashes_would_have_told_nothing_new(written: Written, monkeypat
     assert ways(every) == ways(few)
 
 
-def test_a_run_that_ends_early_judges_as_one_that_takes_its_time(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_shortened_recovery_phase_gives_the_same_verdict(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = written("store", WRONG)
     early = surveyed(scenario, 8, samples=0)
     assert any(not outcome.digest for outcome in early)
@@ -99,7 +99,7 @@ def test_schedules_in_which_all_hosts_crash_can_be_read_again(written: Written, 
     assert (strike.effect, strike.hosts) == ("struck", ("db",))
 
 
-def test_rare_crashes_are_taken_whole_and_the_others_at_even_distances() -> None:
+def test_sampling_keeps_rare_crashes_and_spreads_the_others_evenly() -> None:
     common = [Crash(Point("db", "send", place, 0.0), KILL) for place in range(1, 91)]
     rare = [Crash(Point("db", "disk:rename", place, 0.0), KILL) for place in range(1, 4)]
     assert thinned([*common, *rare], None) == tuple(range(93))
@@ -107,7 +107,7 @@ def test_rare_crashes_are_taken_whole_and_the_others_at_even_distances() -> None
     assert thinned([*common, *rare], 0) == ()
 
 
-def test_of_many_crashes_that_differ_in_what_other_nodes_have_heard_some_are_left_out() -> None:
+def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
     calls = workload(CivicTrust, 60)
     every, some = (Survey(CivicTrust, calls, exhaustive=exhaustive).plan().crashes for exhaustive in (True, False))
     assert set(some) < set(every)
@@ -116,7 +116,7 @@ def test_of_many_crashes_that_differ_in_what_other_nodes_have_heard_some_are_lef
     assert {crash.point.event for crash in some} == events
 
 
-def test_a_host_is_crashed_whenever_it_has_told_a_client_something_new(written: Written) -> None:
+def test_a_host_is_crashed_after_each_new_acknowledgement(written: Written) -> None:
     scenario = written("store", STORE)
     plan = Survey(scenario, workload(scenario, 200), samples=0).plan()
     puts = [operation for operation in plan.record.history.operations if operation.function == "put"]

@@ -11,7 +11,7 @@ NODES = ("n1", "n2", "n3")
 
 
 async def replica(host: Host) -> None:
-    """The first host in order that answers is the primary; what it takes is on every host that lives before it says so."""
+    """Run a replica.  The first live host is the primary, and it replicates each value to all live hosts before acknowledging."""
     values: set[int] = set()
     alive = dict.fromkeys(host.peers, 0.0)
     order = sorted((host.name, *host.peers))
@@ -61,7 +61,7 @@ class Store(Scenario):
 
     @operation(value=unique, timeout=3.0)
     async def add(self, client: Client, value: int) -> None:
-        """Ask until somebody takes it."""
+        """Retry until a host accepts the value."""
         while True:
             for server in client.servers:
                 with trio.move_on_after(0.1):
@@ -71,14 +71,14 @@ class Store(Scenario):
 
     @operation(final=True)
     async def everything(self, client: Client) -> tuple[int, ...]:
-        """What the last replica holds."""
+        """Read the contents of the last replica."""
         found = await client.request(client.servers[-1], "all", timeout=1.0)
         assert isinstance(found, tuple)
         return found
 
 
 async def alone(host: Host) -> None:
-    """The first host is the primary for ever, and keeps what it takes to itself until it dies."""
+    """Run a replica that never fails over and never replicates."""
     host.observe(role="primary" if host.name == "n1" else "replica")
     values: set[int] = set()
     while True:
@@ -113,23 +113,23 @@ class Planned(Lonely):
 
 
 def broken(_record: object) -> str | None:
-    """A question that fails to be asked."""
+    """A custom check that raises an exception."""
     raise KeyError("no such thing")
 
 
 class Crashing(Store):
-    """One of its drills cannot be judged."""
+    """A scenario with a drill whose check raises an exception."""
 
     drills = (Drill("broken", faults.Pause(target="n2", duration=0.5), checks={"something": broken}),)
 
 
 class Roleless(Store):
-    """Nobody says what its hosts are."""
+    """A scenario without roles."""
 
     roles = ()
 
 
 class Brief(Store):
-    """Its crash is short, for processes that take their time."""
+    """A scenario with a short crash drill, for tests on real processes."""
 
     drills = (Drill("node-crash", faults.Kill(target="primary", duration=0.6), sign=observes("others", role="primary")),)

@@ -23,7 +23,7 @@ from killpoint.model.civictrust.drills.partition import PARTITION
 from killpoint.model.civictrust.drills.scenario import REFERENCE, DrilledCivicTrust
 
 
-def test_the_leader_dies_and_every_document_comes_to_an_end() -> None:
+def test_every_document_completes_after_the_leader_dies() -> None:
     result = NodeCrashDrill(nodes=5, seed=3).start_issuance(30).kill_leader().wait_and_verify(10)
     assert result.passed, result.reason
     assert result.crash_time is not None
@@ -41,7 +41,7 @@ def test_a_document_that_is_issued_twice_fails_the_node_crash_drill() -> None:
     assert result.duplicates > 0
 
 
-def test_the_minority_halts_and_the_majority_goes_on() -> None:
+def test_the_minority_halts_and_the_majority_continues() -> None:
     result = PartitionDrill(nodes=5).start_issuance(20).split().heal(after=2.0).wait_and_verify()
     assert result.passed, result.reason
     assert (result.minority_halted, result.majority_continued, result.converged) == (True, True, True)
@@ -49,7 +49,7 @@ def test_the_minority_halts_and_the_majority_goes_on() -> None:
     assert result.convergence_ms is not None
 
 
-def test_a_minority_that_does_not_say_so_fails_the_partition_drill() -> None:
+def test_a_minority_that_does_not_report_its_mode_fails_the_partition_drill() -> None:
     # Asked at once, a leader that was cut off does not know it yet.
     hasty = msgspec.structs.replace(PARTITION, then=tuple(msgspec.structs.replace(call, at=0.01) for call in PARTITION.then[:1]))
     record = simulated(planned(hasty, DrilledCivicTrust), DrilledCivicTrust)
@@ -72,7 +72,7 @@ def test_a_stolen_key_is_replaced_even_if_the_operator_is_interrupted(interrupte
     assert min(result.flagged, result.still_valid) > 0
 
 
-def test_a_key_that_signs_on_fails_the_key_compromise_drill() -> None:
+def test_a_stolen_key_that_still_signs_fails_the_key_compromise_drill() -> None:
     result = KeyCompromiseRunbook(mutant="revocation-off-by-one", seed=1).start_issuance(20).steal_key("registry").wait_and_verify()
     assert not result.passed
     assert "behind" in {check.name: check.said for check in result.report.checks}["the stolen key signs nothing behind its revocation"]

@@ -37,7 +37,7 @@ class Row(Scenario):
 
     @operation()
     async def ask(self, client: Client) -> object:
-        """Everybody's names, from the last server."""
+        """Ask the last server for the names of all hosts."""
         return await client.request(client.servers[-1], "who", timeout=1.0)
 
 
@@ -51,7 +51,7 @@ def asked(**settings: int) -> Schedule:
     return Schedule("row", 1, (Call(0.5, "c10", "ask"),), settings={HOSTS: settings["hosts"], CLIENTS: settings["clients"]})
 
 
-def test_hosts_are_numbered_on_and_spares_make_room() -> None:
+def test_added_hosts_continue_the_numbering_and_spares_follow() -> None:
     larger = Row.sized(5)
     assert [*larger.hosts] == ["boss", "w01", "w02", "w03", "w04"]
     assert set(larger.hosts.values()) == {node}
@@ -92,7 +92,7 @@ def test_real_processes_find_the_same_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [0, -3, 2.5, "five", True, 10**9])
-def test_what_is_no_size_is_refused_in_a_sentence(size: object) -> None:
+def test_an_invalid_size_is_refused(size: object) -> None:
     with pytest.raises(ScenarioError, match=re.escape(f"cluster.hosts is a whole number from 1 to 10,000, and not {size!r}")):
         Row.fitted({HOSTS: size})
 

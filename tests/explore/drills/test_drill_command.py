@@ -27,7 +27,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def drilled(capsys: pytest.CaptureFixture[str], *arguments: object) -> tuple[int, str, str]:
-    """The exit code of a command, what it printed, what it complained of."""
+    """Run a command, and return its exit code, standard output and standard error."""
     capsys.readouterr()
     code = main([str(argument) for argument in arguments])
     return code, *capsys.readouterr()
@@ -72,7 +72,7 @@ def test_a_report_repeats_its_drill(capsys: pytest.CaptureFixture[str], folder: 
     assert json.loads(drilled(capsys, *arguments, "--json")[1])["drills"][0]["digest"] == drill["digest"]
 
 
-def test_all_drills_end_with_a_table_and_one_that_crashes_stops_none(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
+def test_all_drills_run_and_end_with_a_table_even_if_one_crashes(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
     code, out, _ = drilled(capsys, "drill", "drilled.py:Crashing", "--report", "out")
     rows = [line.split()[:2] for line in out.splitlines()]
     assert code == 1
@@ -107,7 +107,7 @@ def test_real_processes_are_killed(capsys: pytest.CaptureFixture[str], folder: P
     ("arguments", "complaint"),
     [
         (("drilled.py:Store", "node-crahs"), "Store has no drill 'node-crahs'; did you mean node-crash?"),
-        (("drilled.py:Roleless",), "Roleless has no drills: name the `roles`"),
+        (("drilled.py:Roleless",), "Roleless has no drills: declare its `roles`"),
         (("drilled.py:Store", "--documents", "0"), "--documents 0 leaves nothing to drill"),
         (("drilled.py:Store", "node-crash", "--nodes", "0"), "cluster.hosts is a whole number from 1 to 10,000, and not 0"),
         (("drilled.py:Store", "--report", "drilled.py"), "--report: the folder drilled.py cannot be written to"),
@@ -122,7 +122,7 @@ def test_bad_input_is_answered_in_a_sentence(capsys: pytest.CaptureFixture[str],
     assert "Traceback" not in err
 
 
-def test_names_of_drills_may_stand_behind_options(capsys: pytest.CaptureFixture[str]) -> None:
+def test_drill_names_may_follow_options(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = drilled(capsys, "drill", "drilled.py:Store", "--documents", "4", "partition", "--json")
     assert (code, [drill["drill"] for drill in json.loads(out)["drills"]]) == (0, ["partition"])
     code, _, complaint = drilled(capsys, "drill", "drilled.py:Store", "--document", "4", "--nonsense")

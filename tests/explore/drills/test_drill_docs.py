@@ -42,7 +42,7 @@ def test_the_register_is_drilled_as_the_guide_says(
     for text in (register, drilled):
         name = text.partition("\n")[0].removeprefix("# ")
         (tmp_path / name).write_text(text, encoding="utf-8")
-        monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that what stands there is taken away again
+        monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that monkeypatch removes the module afterwards
         monkeypatch.delitem(sys.modules, Path(name).stem)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
@@ -52,7 +52,7 @@ def test_the_register_is_drilled_as_the_guide_says(
     assert rows(capsys.readouterr().out) == rows(told)
 
 
-def test_the_example_of_a_drill_is_one() -> None:
+def test_the_example_defines_a_drill() -> None:
     example, _ = blocks("docs/drills.md", "py")
     imports, _, made = example.partition("\n\n")
     names: dict[str, object] = {}

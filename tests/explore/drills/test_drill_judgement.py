@@ -1,4 +1,4 @@
-"""What a drill makes of a run: each check fails on the run that breaks it, and says what was seen instead."""
+"""Each check of a drill fails on a run that violates it, and reports what happened instead."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def of(scenario: type[Scenario], drill: Drill, seed: int = 0) -> DrillReport:
 
 
 def check(found: DrillReport, name: str) -> Check:
-    """The check whose name begins so."""
+    """Return the check whose name has this prefix."""
     return next(one for one in found.checks if one.name.startswith(name))
 
 
@@ -50,7 +50,7 @@ def test_a_system_that_does_not_fail_over_fails_and_says_what_was_seen() -> None
     assert (reached.status, reached.said) == (Status.INVALID, "not seen; instead n2 n3 said nothing of role")
 
 
-def test_what_is_lost_is_named() -> None:
+def test_lost_items_are_named() -> None:
     found = report(Lonely, "node-crash")
     assert found.counts.lost
     assert found.gone.startswith("1, 2, 3")
@@ -58,7 +58,7 @@ def test_what_is_lost_is_named() -> None:
     assert found.counts.duplicated is None, "no property looks for duplicates, and that is no 0"
 
 
-def test_a_sign_in_how_calls_end_is_seen_or_contradicted() -> None:
+def test_an_ends_sign_matches_or_reports_the_actual_outcomes() -> None:
     assert check(report(Planned, "outage"), "adds have no answer").status is Status.VALID
     refused = check(report(Planned, "refusal"), "adds are refused")
     assert refused.status is Status.INVALID
@@ -72,12 +72,12 @@ def test_a_recovery_that_takes_too_long_fails() -> None:
     assert late.said.startswith("after ")
 
 
-def test_a_recovery_sign_that_does_not_come_is_no_recovery() -> None:
+def test_a_missing_recovery_sign_fails_the_drill() -> None:
     waiting = Drill("waiting", faults.Kill(target="primary", duration=1.0), recovery=observes(mode="normal"))
     assert check(of(Store, waiting), "recovered within").status is Status.INVALID
 
 
-def test_a_failure_that_does_not_strike_is_no_pass() -> None:
+def test_a_fault_that_is_not_injected_does_not_pass() -> None:
     nobody = Drill("nobody", faults.Kill(target="replica", duration=1.0))
     silent = type("Silent", (Store,), {"roles": ("captain",), "drills": (nobody,)})
     found = report(silent, "node-crash")
@@ -94,7 +94,7 @@ def test_a_system_that_does_not_answer_was_never_steady() -> None:
 
 
 async def mute_host(_host: object) -> None:
-    """Answers nobody."""
+    """A system that never responds."""
     await trio.sleep_forever()
 
 
@@ -121,21 +121,21 @@ def test_half_of_the_requests_are_under_way_when_the_failure_strikes() -> None:
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
-        ({"fault": "kill"}, "`fault` is a fault such as"),
-        ({"name": " "}, "it needs one"),
-        ({"sign": "role=leader"}, "`sign` is made by"),
-        ({"within": 0}, "`within` is a number of seconds"),
-        ({"load": "add"}, r"`load` is a tuple of operations: \('add',\)"),
+        ({"fault": "kill"}, "`fault` must be a fault such as"),
+        ({"name": " "}, "must be a non-empty string"),
+        ({"sign": "role=leader"}, "`sign` must come from"),
+        ({"within": 0}, "`within` must be a positive number of seconds"),
+        ({"load": "add"}, r"`load` must be a tuple of operation names, such as \('add',\)"),
     ],
 )
-def test_a_slip_in_a_drill_is_a_sentence(wrong: dict[str, object], said: str) -> None:
+def test_an_invalid_drill_argument_is_explained(wrong: dict[str, object], said: str) -> None:
     fields: dict[str, object] = {"name": "mine", "fault": faults.Kill(target="n1"), **wrong}
     with pytest.raises(DrillError, match=said):
-        Drill(**fields)  # type: ignore[arg-type]  # that is the point
+        Drill(**fields)  # type: ignore[arg-type]  # deliberately invalid
 
 
-def test_drills_that_are_none_are_refused() -> None:
-    for listed, said in (([faults.kills()], "is a list of killpoint.Drill"), ("nowhere:DRILLS", "cannot be imported")):
+def test_an_invalid_drills_attribute_is_refused() -> None:
+    for listed, said in (([faults.kills()], "must be a list of killpoint.Drill"), ("nowhere:DRILLS", "cannot be imported")):
         with pytest.raises(DrillError, match=said):
             drills_of(type("Wrong", (Store,), {"drills": listed}))
     with pytest.raises(DrillError, match="calls 'subtract'; Store has add, everything"):

@@ -1,4 +1,4 @@
-"""The report as page, Markdown and journal: text stays text, the page needs nothing else, and all of them say the same."""
+"""The HTML, Markdown and journal forms of a report agree, escape user text, and need no other files."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_the_page_is_one_file_without_scripts(passed: DrillReport) -> None:
     assert re.search(r"url\(|@import", drill_page(passed)) is None
 
 
-def test_text_of_others_is_text_everywhere(failed: DrillReport) -> None:
+def test_user_text_is_escaped_in_every_format(failed: DrillReport) -> None:
     lane = msgspec.structs.replace(failed.lanes[0], host=HOSTILE)
     odd = msgspec.structs.replace(
         failed, drill=HOSTILE, about=HOSTILE, scenario=HOSTILE, gone=HOSTILE, expected=HOSTILE, lanes=(lane,), facts={HOSTILE: HOSTILE}
@@ -75,7 +75,7 @@ def test_text_of_others_is_text_everywhere(failed: DrillReport) -> None:
     assert "\n# no heading" not in markdown
 
 
-def test_all_forms_tell_the_same(failed: DrillReport) -> None:
+def test_all_formats_agree(failed: DrillReport) -> None:
     assert failed.gone
     page, markdown, lines = drill_page(failed), drill_markdown(failed), "\n".join(drill_lines(failed))
     for text in (failed.gone, COMMAND, failed.digest, "Durable"):
@@ -95,7 +95,7 @@ def test_every_form_has_the_date_and_names_the_failover(passed: DrillReport, fai
     assert "failover" not in "\n".join(drill_lines(failed))
 
 
-def test_the_journal_of_a_failure_that_never_struck_is_no_pass_and_has_what_chaos_report_parses() -> None:
+def test_the_journal_of_a_missed_fault_is_well_formed_and_does_not_pass() -> None:
     drill = Drill("never", faults.Kill(target="n1"), killpoint="never-reached")
     undecided = judged(drill, simulated(planned(drill, Store), Store), Store, command=COMMAND)
     journal = msgspec.json.decode(msgspec.json.encode(drill_journal(undecided, datetime(2026, 1, 2, tzinfo=UTC))))

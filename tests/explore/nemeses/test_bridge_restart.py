@@ -1,4 +1,4 @@
-"""Bridges: the only host that two quorums share restarts, which finds what it should have remembered."""
+"""The `bridge-restart` nemesis restarts the only host that two quorums share, which exposes state that it did not persist."""
 
 import json
 from functools import partial
@@ -148,7 +148,7 @@ def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 
-def test_calls_about_one_thing_go_to_different_hosts():
+def test_calls_on_one_key_go_to_different_hosts():
     pairs = [[action.arguments for action in schedule.actions if isinstance(action, Call)][:2] for schedule in bridged(Paxos, 400)]
     about_one_slot = [(one, other) for one, other in pairs if one["slot"] == other["slot"]]
     assert len(about_one_slot) > len(pairs) / 2

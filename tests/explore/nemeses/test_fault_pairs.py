@@ -1,4 +1,4 @@
-"""Episodes: faults that belong together, calls that look at what came of them, on the time scale of the system."""
+"""The `fault-pairs` nemesis injects related faults and then calls that observe them, on the system's own time scale."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ EVERY = faults.kills() | faults.power_losses() | faults.pauses() | faults.partit
 
 
 def drawn(number: int, scale: float = 1.0) -> list[Action]:
-    """An episode that begins at 5 s; its volleys are a call each."""
+    """Draw a round that begins at 5 s, with one call in each burst."""
     random = Random(number)
 
     def place(at: float, fault: Fault, _random: Random) -> Inject:
@@ -39,7 +39,7 @@ def drawn(number: int, scale: float = 1.0) -> list[Action]:
     return FaultPairs(random, list(EVERY), CAST, scale, place, volley, lambda _fault: True).next(5.0, random)
 
 
-def test_faults_of_an_episode_mostly_strike_one_victim_and_follow_each_other_closely() -> None:
+def test_faults_of_a_round_mostly_hit_one_host_in_quick_succession() -> None:
     several = [blows for number in range(300) if len(blows := [a for a in drawn(number) if isinstance(a, Inject)]) > 1]
     assert 150 < len(several) < 280
     alike = sum(len({getattr(blow.fault, "target", None) for blow in blows}) == 1 for blows in several)
@@ -56,14 +56,14 @@ def test_late_messages_are_followed_by_a_cut_more_often_than_by_anything_else() 
     assert often in (("pause", "partition"), ("delay", "partition"))
 
 
-def test_all_durations_go_with_the_systems_own_time_scale() -> None:
+def test_durations_follow_the_systems_time_scale() -> None:
     def longest(scale: float) -> float:
         return max(a.fault.duration for number in range(100) for a in drawn(number, scale) if isinstance(a, Inject))
 
     assert 5 < longest(10.0) / longest(1.0) < 15
 
 
-def test_a_fault_that_is_meant_for_a_host_outside_of_the_system_strikes_that() -> None:
+def test_a_fault_for_an_external_host_keeps_its_target() -> None:
     drawn = FaultMix([("elsewhere", lambda random, _cast: PowerLoss(target="registry", duration=random.random()))])
     outside = type("Outside", (Leased,), {"faults": drawn | faults.kills()})
     actions = [action for number in range(60) for action in generate(outside, 2, number).actions if isinstance(action, Inject)]
@@ -73,7 +73,7 @@ def test_a_fault_that_is_meant_for_a_host_outside_of_the_system_strikes_that() -
 
 
 async def member(host: Host) -> None:
-    """Leads if it is first in the alphabet of those who were heard of within the last 0.4 s."""
+    """Lead if this host has the first name among those heard from in the last 0.4 s."""
     heard = {host.name: float("inf")}
     async with trio.open_nursery() as nursery:
         nursery.start_soon(beat, host, heard)
@@ -106,19 +106,19 @@ class Alphabet(Scenario):
         pass
 
 
-def test_how_long_it_takes_to_replace_a_leader_is_measured() -> None:
+def test_the_failover_time_is_measured() -> None:
     found = replacement(Alphabet)
     assert found is not None
     assert 0.3 < found.seconds < 0.6
 
 
-def test_a_system_without_roles_or_without_another_leader_has_no_such_time() -> None:
+def test_there_is_no_failover_time_without_roles_or_a_successor() -> None:
     assert replacement(OneServer) is None
     assert replacement(type("Alone", (Alphabet,), {"hosts": {"n1": member}})) is None
     assert replacement(Rough) is None
 
 
-# -- what they are for --------------------------------------------------------------------------------
+# -- bugs that the nemesis finds ------------------------------------------------------------------------
 
 TERM = 0.5
 
@@ -159,7 +159,7 @@ async def keeper(host: Host) -> None:
 
 
 class OneWorks:
-    """Nobody works after the lease was granted to another."""
+    """A property: no host works after the lease was granted to another."""
 
     name = "OneWorks"
 
@@ -182,7 +182,7 @@ class OneWorks:
 
 
 class Leased(Scenario):
-    """Two hosts and a lease, which they count from when they are told that they have it: too late."""
+    """Two hosts that wrongly count their lease from the arrival of the grant."""
 
     hosts: ClassVar = {"n1": keeper, "n2": keeper}
     outsiders: ClassVar = {"registry": registry}
@@ -206,7 +206,7 @@ def test_a_lease_that_is_counted_from_the_answer_is_found() -> None:
     assert search(right, seed=0, examples=30) is None
 
 
-def test_a_good_part_of_power_losses_takes_something() -> None:
+def test_many_power_losses_find_unsynced_data() -> None:
     told = [strike.detail for number in range(30) for strike in run(generate(Writing, 1, number), Writing).strikes if strike.struck]
     assert len(told) > 100
     assert sum(" of 0 units" not in detail for detail in told) > len(told) / 5
@@ -223,7 +223,7 @@ async def writer(host: Host) -> None:
 
 
 class Writing(Scenario):
-    """A disk that has something to lose for an instant only."""
+    """A host that has unsynced data only for an instant."""
 
     hosts: ClassVar = {"n1": writer}
     tolerates = 1

@@ -1,4 +1,4 @@
-"""In some schedules messages, or second copies of them, come long after their time."""
+"""The `late-messages` nemesis delays messages or their duplicates."""
 
 from math import inf
 from random import Random
@@ -31,12 +31,12 @@ def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
-def test_nothing_straggles_where_other_faults_or_none_were_chosen():
+def test_no_message_is_late_if_other_faults_or_none_were_chosen():
     assert late_faults(with_faults(OneServer, "kill")) == []
     assert late_faults(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()})) == []
 
 
-def test_a_short_calm_phase_limits_how_late_stragglers_are():
+def test_a_short_recovery_phase_limits_the_delay():
     assert max(inject_late_messages(("a", "b"), 3.0, 0.3, Random(number)).fault.seconds for number in range(50)) == 0.1
 
 

@@ -1,4 +1,4 @@
-"""Successions: leaders that fall again and again, and others that fall just when they are replaced."""
+"""The `leader-churn` nemesis deposes leaders repeatedly, and crashes other hosts during the elections."""
 
 from __future__ import annotations
 
@@ -34,33 +34,33 @@ def rounds(number: int, meanwhile: tuple[Crossing, ...] = (VOTED,), after: tuple
     return [action for action in actions if isinstance(action, Inject)]
 
 
-def test_who_votes_is_killed_while_there_is_no_leader_and_back_at_once() -> None:
+def test_a_voter_is_killed_during_the_election_and_restarts_at_once() -> None:
     for number in range(50):
         struck = [action for action in rounds(number, after=()) if action.boundary is not None]
         assert {(action.boundary.event, action.boundary.phase) for action in struck} == {("raft-after-vote", "election")}
         assert {(action.fault.target, action.fault.duration) for action in struck} == {("follower", AT_ONCE)}
 
 
-def test_leaders_fall_or_somebody_stands_still_before_anybody_votes() -> None:
+def test_a_crash_or_a_pause_precedes_each_election() -> None:
     before = [action.fault for number in range(50) for action in rounds(number, after=()) if action.boundary is None]
     assert {(type(fault), fault.target) for fault in before} == {(Kill, "leader"), (Pause, "all"), (Pause, "leader")}
     halts = [fault.duration for fault in before if (type(fault), fault.target) == (Pause, "leader")]
     assert 0.35 <= min(halts) < 0.5 < max(halts) <= 0.75  # back when the others look for another leader, or just after
 
 
-def test_something_is_written_after_the_last_leader_fell() -> None:
+def test_a_write_follows_the_last_failover() -> None:
     for number in range(40):
         last = generate(CivicTrust, 1, number, nemesis="leader-churn").actions[-1]
         assert isinstance(last, Call)
 
 
-def test_leader_after_leader_is_killed_at_its_places_and_at_any_time() -> None:
+def test_successive_leaders_are_killed_at_injection_points_and_at_random_times() -> None:
     struck = [action for number in range(50) for action in rounds(number, meanwhile=())]
     assert {action.fault.target for action in struck} == {"leader"}
     assert {action.boundary and action.boundary.event for action in struck} == {"raft-after-commit", None}
 
 
-def test_the_census_tells_what_is_crossed_while_a_leader_is_replaced_and_by_its_successor() -> None:
+def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
     known = replacements(CivicTrust)
     assert known is not None
     assert 0.1 < known.seconds < 1.0

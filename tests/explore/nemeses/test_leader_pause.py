@@ -1,4 +1,4 @@
-"""Sleepers: a leader stands still in the middle of its work until somebody else leads, and then goes on."""
+"""The `leader-pause` nemesis pauses a leader in the middle of its work until another host takes over."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def rounds(number: int) -> list[tuple[Inject, list[Call]]]:
     ]
 
 
-def test_a_leader_stands_still_for_longer_than_it_takes_to_replace_it_mostly_at_its_own_places() -> None:
+def test_a_leader_is_paused_for_longer_than_a_failover_mostly_at_its_own_points() -> None:
     struck = [inject for number in range(50) for inject, _ in rounds(number)]
     assert {type(one.fault) for one in struck} == {Pause, Partition}
     assert {one.fault.target for one in struck} == {"leader"}
@@ -47,7 +47,7 @@ def test_a_leader_stands_still_for_longer_than_it_takes_to_replace_it_mostly_at_
     assert {one.boundary and (one.boundary.host, one.boundary.event) for one in struck} == {("leader", "counted"), None}
 
 
-def test_clients_call_when_it_falls_asleep_when_it_is_replaced_and_when_it_is_back() -> None:
+def test_clients_call_at_the_pause_the_failover_and_the_resumption() -> None:
     for inject, calls in (one for number in range(50) for one in rounds(number)):
         if len(calls) == 3:
             asleep, replaced, back = (call.at - 10.0 for call in calls)
@@ -57,7 +57,7 @@ def test_clients_call_when_it_falls_asleep_when_it_is_replaced_and_when_it_is_ba
 
 
 async def lock(host: Host) -> None:
-    """Whoever asks leads, unless another one has asked within the last `LEASE` seconds."""
+    """Grant the lease to the requester, unless another host has asked within the last `LEASE` seconds."""
     holder, expires = None, 0.0
     while True:
         message = await host.receive()
@@ -69,7 +69,7 @@ async def lock(host: Host) -> None:
 
 
 async def store(host: Host) -> None:
-    """Keeps what anybody writes: there is no fencing token."""
+    """Accept every write, without a fencing token."""
     kept = 0
     while True:
         message = await host.receive()
@@ -78,7 +78,7 @@ async def store(host: Host) -> None:
 
 
 async def counter(host: Host) -> None:
-    """Hands out numbers for as long as its lease lasts, as far as it knows when it looks."""
+    """Hand out numbers while the lease appears to be valid."""
     until = 0.0
 
     async def lead() -> None:
@@ -106,7 +106,7 @@ async def counter(host: Host) -> None:
 
 
 class Tickets(Scenario):
-    """The textbook mistake: whoever sleeps through the end of its lease still writes."""
+    """The textbook bug: a host that is paused past the end of its lease still writes."""
 
     hosts: ClassVar = {"a": counter, "b": counter, "lock": lock, "store": store}
     roles: ClassVar = ("leader", "standby")
@@ -119,7 +119,7 @@ class Tickets(Scenario):
         return await client.request(client.random.choice(("a", "b")), "ticket", timeout=1.0)
 
 
-def test_who_sleeps_through_the_end_of_its_lease_and_still_writes_is_found_soon() -> None:
+def test_a_write_after_an_expired_lease_is_found_quickly() -> None:
     found = [search(Tickets, seed=seed, examples=400) for seed in range(3)]
     assert [record is not None and record.failure.name for record in found] == ["NoDuplicates(<lambda>)"] * 3
 
@@ -128,7 +128,7 @@ class Killed(Tickets):
     faults = faults.kills()
 
 
-def test_systems_have_such_schedules_if_they_have_leaders_that_may_stand_still(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_nemesis_needs_a_leader_that_can_be_paused(monkeypatch: pytest.MonkeyPatch) -> None:
     before = [generate(Killed, 1, number) for number in range(10)]
     monkeypatch.setitem(ONE_IN, "sleep", 1)
     assert [generate(Killed, 1, number) for number in range(10)] == before

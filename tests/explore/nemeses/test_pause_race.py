@@ -1,4 +1,4 @@
-"""Races: hosts that have no leader stand still at one place, each for another while, and go on in another order than they came."""
+"""The `pause-race` nemesis pauses leaderless hosts at one injection point, and resumes them in another order."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SENT = Crossing("", "", "message", "send")
 
 
 def actions(number: int, kinds: faults.FaultMix) -> list[Call | Inject]:
-    """Those of one round, which begins after ten seconds."""
+    """Draw the actions of one round that begins at 10 s."""
     random = Random(number)
 
     def volley(first: float, gap: float, _random: Random) -> list[Call]:
@@ -28,7 +28,7 @@ def actions(number: int, kinds: faults.FaultMix) -> list[Call | Inject]:
     return PauseRace(random, Cast(HOSTS), 3, (PREPARED, SENT), list(kinds), volley, lambda _fault: True).next(10.0, random)
 
 
-def test_whoever_comes_to_a_place_stands_still_there_each_for_another_while() -> None:
+def test_hosts_are_paused_at_one_point_for_different_durations() -> None:
     for number in range(50):
         halts = [one for one in actions(number, faults.pauses() | faults.partitions()) if isinstance(one, Inject)]
         assert {type(one.fault) for one in halts} <= {Pause, Partition}
@@ -37,7 +37,7 @@ def test_whoever_comes_to_a_place_stands_still_there_each_for_another_while() ->
         assert len({one.fault.duration for one in halts}) == len(halts)
 
 
-def test_somebody_is_crashed_meanwhile_and_back_at_once() -> None:
+def test_a_host_crashes_during_the_race_and_restarts_at_once() -> None:
     crashes = []
     for number in range(50):
         struck = [one for one in actions(number, faults.kills() | faults.pauses()) if isinstance(one, Inject)]
@@ -63,7 +63,7 @@ async def peer(host: Host) -> None:
 
 
 class Peers(Scenario):
-    """Everybody has the role, so nobody leads."""
+    """All hosts have the role, so there is no single leader."""
 
     hosts = dict.fromkeys(HOSTS, peer)
     roles = ("peer",)
@@ -79,7 +79,7 @@ class OneHost(Peers):
 
 
 def raced(scenario: type[Scenario]) -> int:
-    """In how many of 100 schedules several hosts at a time stand still at the kill point, again and again."""
+    """Count the schedules, out of 100, that repeatedly pause several hosts at the kill point."""
 
     def together(number: int) -> int:
         struck = [one for one in generate(scenario, 1, number).actions if isinstance(one, Inject) and type(one.fault) is Pause]
@@ -89,7 +89,7 @@ def raced(scenario: type[Scenario]) -> int:
     return sum(together(number) > 1 for number in range(100))
 
 
-def test_hosts_race_where_several_have_no_leader() -> None:
+def test_the_nemesis_needs_several_hosts_without_a_leader() -> None:
     assert replacements(Peers) is None
     assert raced(Peers) > 8
     assert raced(OneHost) == 0

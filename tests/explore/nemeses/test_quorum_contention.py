@@ -1,4 +1,4 @@
-"""Bare quorums: in some schedules every broadcast reaches just a majority, which finds what relies on everybody hearing everything."""
+"""In some schedules every broadcast reaches only a majority, which exposes protocols that rely on all hosts receiving it."""
 
 from functools import partial
 from itertools import groupby
@@ -126,7 +126,7 @@ def contentions():
     return [plan_contention(1.0, ("c1", "c2", "c3"), 0.1, 1.5, Random(number)) for number in range(40)]
 
 
-def test_in_each_round_several_clients_change_one_thing_and_it_is_looked_at_when_their_broadcasts_have_arrived():
+def test_clients_write_one_key_and_read_after_the_broadcasts_arrive():
     for plan in contentions():
         assert [step.at for step in plan] == sorted(step.at for step in plan)
         for _, group in groupby((step for step in plan if isinstance(step, Intent)), key=lambda call: call.subject):
@@ -165,5 +165,5 @@ def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_
     assert run(small, Paxos).failure is None
 
 
-def test_paxos_as_it_should_be_survives_bare_quorums():
+def test_correct_paxos_survives_bare_quorums():
     assert list(failures(Paxos, 400)) == []

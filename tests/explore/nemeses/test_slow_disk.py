@@ -74,7 +74,7 @@ def test_no_disk_is_slow_where_none_is_used_or_other_faults_or_none_were_chosen(
     assert slow_disks(type("Undisturbed", (Stores,), {"faults": faults.FaultMix()})) == []
 
 
-def test_requests_take_longer_on_the_host_that_limps() -> None:
+def test_requests_take_longer_on_the_host_with_the_slow_disk() -> None:
     slow = inject_slow_disk(("a",), 3.0, Random(1))
     calls = (Call(0.1, "c1", "write", {"value": 1}), Call(0.1, "c2", "write", {"value": 2}))
     record = run(Schedule(Stores.label(), 1, (slow, *calls)), Stores)

@@ -1,4 +1,4 @@
-"""Rivals: deposed leaders come back while clients write, which shows a bad change of leader to properties that see only the clients."""
+"""The `stale-leader` nemesis brings deposed leaders back while clients write, so that clients can observe a faulty failover."""
 
 from functools import partial
 from random import Random
@@ -46,7 +46,7 @@ def test_only_kinds_that_the_scenario_has_are_planned():
 
 
 @pytest.mark.parametrize(("places", "event"), [((VOTED,), "voted"), ((), "send")])
-def test_hosts_are_struck_at_a_place_of_the_takeover(places, event):
+def test_faults_wait_for_an_injection_point_of_the_failover(places, event):
     struck = [step for plan in plans(faults.pauses(), places=places) for step in plan if isinstance(step, Inject) and step.boundary]
     assert {(step.fault.target, step.boundary.event) for step in struck} == {("any", event)}
 
@@ -125,7 +125,7 @@ def rivalries(scenario, examples):
     return (generate(scenario, 0, number) for number in range(examples) if Traits.of(0, number).rivals)
 
 
-def test_the_calls_of_a_plan_are_mostly_about_one_thing_on_a_network_that_is_not_slow():
+def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():
     keys = []
     for schedule in rivalries(Replicated, 150):
         keys.append([action.arguments["key"] for action in schedule.actions if isinstance(action, Call)])
@@ -133,7 +133,7 @@ def test_the_calls_of_a_plan_are_mostly_about_one_thing_on_a_network_that_is_not
     assert sum(max(map(some.count, some)) for some in keys) > 0.8 * sum(map(len, keys))
 
 
-def test_arguments_of_a_plan_come_from_whoever_asks_for_the_next_action():
+def test_planned_calls_use_the_callers_argument_source():
     draft, random = Draft(Replicated, Random(1), seed=1, traits=Traits(rivals=True)), Random(2)
     actions = list(iter(lambda: draft.next(random, lambda _random, _description: "given"), None))
     assert {action.arguments["key"] for action in actions if isinstance(action, Call)} == {"given"}
@@ -152,5 +152,5 @@ def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
     assert run(small.schedule, Replicated).failure is None
 
 
-def test_a_new_leader_that_takes_the_log_of_the_latest_view_survives_rivals():
+def test_a_new_leader_that_takes_the_log_of_the_latest_view_survives():
     assert [schedule for schedule in rivalries(Replicated, 300) if run(schedule, Replicated).failure is not None] == []

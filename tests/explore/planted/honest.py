@@ -1,4 +1,4 @@
-"""A system whose runs are a function of its schedules: what the other files of this folder spoil in one way each."""
+"""A deterministic system.  Each other file in this folder adds one source of nondeterminism to it."""
 
 from typing import ClassVar
 

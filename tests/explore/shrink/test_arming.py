@@ -1,4 +1,4 @@
-"""A fault that waits for the umpteenth crossing of a boundary can wait for one of the next, and everything happens as before."""
+"""Arming a fault late lowers its ordinal without changing the run."""
 
 from killpoint import Boundary, Call, Host, Inject, Scenario, Schedule, operation
 from killpoint.explore.shrink.arming import armed_late
@@ -7,7 +7,7 @@ from killpoint.sim.session import run
 
 
 async def keeper(host: Host) -> None:
-    """Makes everything durable that it is told, in three steps that take no time."""
+    """Make each message durable, in three steps that take no time."""
     while True:
         message = await host.receive()
         await host.disk.append("log", message.body)
@@ -43,7 +43,7 @@ def test_a_fault_that_is_armed_late_strikes_at_the_same_crossing():
         assert run(late, Keeping).history.operations == early.history.operations
 
 
-def test_what_came_before_may_then_go():
+def test_earlier_actions_can_then_be_deleted():
     early = run(at_crossing(8), Keeping)
     late = armed_late(early.schedule, Keeping, early.strikes)
     rest = run(late.replace(actions=late.actions[2:]), Keeping)
@@ -51,7 +51,7 @@ def test_what_came_before_may_then_go():
 
 
 def test_a_fault_that_is_overdue_waits_for_the_next_crossing():
-    """Of three that are due at one crossing the third strikes two later, where its count has gone below zero."""
+    """Of three faults that are due at one hit, the third fires two hits later, when its count is negative."""
     slow = tuple(Inject(0.0, SlowDisk(target="keeper", seconds=0.001), Boundary("keeper", "disk", 2)) for _ in range(3))
     early = run(Schedule(Keeping.label(), 1, actions=(*slow, *CALLS)), Keeping)
     late = armed_late(early.schedule, Keeping, early.strikes)

@@ -14,7 +14,7 @@ from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.evolve import Population
 from killpoint.explore.shrink.mutations import denoised, other_calls
 from killpoint.explore.shrink.ordering import load, noisy
-from killpoint.explore.shrink.runner import _stopped_before_calm
+from killpoint.explore.shrink.runner import _run_until_recovery
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
@@ -93,9 +93,9 @@ def test_a_slightly_larger_member_gets_its_turn_after_the_smallest():
 
 def test_a_run_that_skips_the_calm_phase_fails_exactly_as_the_whole_run():
     schedule = Schedule("it", 1, (WRITE, KILL, READ))
-    short, whole = _stopped_before_calm(schedule, Forgetful), run(schedule, Forgetful)
+    short, whole = _run_until_recovery(schedule, Forgetful), run(schedule, Forgetful)
     assert (short.digest, short.verdicts, short.schedule) == (whole.digest, whole.verdicts, whole.schedule)
-    assert _stopped_before_calm(schedule.replace(actions=(WRITE, READ)), Forgetful) is None
+    assert _run_until_recovery(schedule.replace(actions=(WRITE, READ)), Forgetful) is None
 
 
 def test_a_chain_of_kills_from_which_none_can_be_deleted_becomes_readable():

@@ -1,4 +1,4 @@
-"""Sketches: small schedules that say only what the scenario knows, and never make up a duplicate."""
+"""Resampled schedules are small and valid, and never repeat a unique argument."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), blow
 
 @pytest.mark.parametrize("count", [2, 5, 60])
 @pytest.mark.parametrize("named", [(), CALLS[-3:]], ids=["nothing named", "calls named"])
-def test_a_sketch_is_a_small_schedule_of_the_scenario_and_depends_on_its_number_only(count: int, named: tuple[Call, ...]) -> None:
+def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, named: tuple[Call, ...]) -> None:
     told = clues(count, named=named)
     aimed, quiet, sizes = 0, 0, set()
     for number in range(200):
@@ -89,7 +89,7 @@ class Locked(Scenario):
         return await client.request("n1", "read")
 
 
-def test_faults_far_apart_strike_the_one_lock_service_as_often_as_the_many_others_while_clients_call() -> None:
+def test_spaced_faults_hit_each_program_equally_often() -> None:
     kills = [Inject(0.1 * number, Kill(target=f"n{number % 3 + 1}")) for number in range(70)] + [Inject(8.0, Kill(target="lock"))]
     blows = tuple(Blow(kill, kill.fault.target, ()) for kill in kills)
     named = Call(7.0, "c1", "put", {"key": "x", "value": 3}), Call(9.0, "c1", "get", {"key": "y"})
@@ -109,7 +109,7 @@ def test_faults_far_apart_strike_the_one_lock_service_as_often_as_the_many_other
     assert 0.4 < struck.count("lock") / len(struck) < 0.6
 
 
-def test_a_train_repeats_the_decisive_call_by_all_clients_and_a_volley_a_fault_as_well() -> None:
+def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() -> None:
     decisive = Call(3.0, "c1", "audit")
     lengths = set()
     for number in range(30):
@@ -127,8 +127,8 @@ def documents(schedule: Schedule) -> list[object]:
     return [a.arguments["document"] for a in schedule.actions if isinstance(a, Call) and a.operation == "issue"]
 
 
-def test_what_must_be_unique_is_never_repeated_not_even_in_sketches_of_sketches() -> None:
-    """Else a duplicate could be of the shrinker's own making."""
+def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
+    """Otherwise the shrinker itself could cause a duplicate."""
     issues = tuple(call for call in CALLS if call.operation == "issue")
     told = clues(named=issues[-3:])
     for number in range(100):
@@ -156,7 +156,7 @@ class Counting(Scenario):
         return await client.request("n1", "read", timeout=1.0)
 
 
-def test_no_run_of_shrinking_repeats_what_must_be_unique(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     tried = 0
     failing = trials.Trials._failing
 
@@ -175,7 +175,7 @@ def test_no_run_of_shrinking_repeats_what_must_be_unique(monkeypatch: pytest.Mon
     assert tried > 150
 
 
-def test_a_fault_in_a_situation_strikes_whoever_holds_the_role() -> None:
+def test_an_aimed_fault_targets_the_role() -> None:
     blow = Blow(Inject(0.3, PowerLoss(target="n1", keep="all")), "n1", (CROSSING,))
     there = Boundary("follower", "raft-after-send", 1, "election")
     assert in_situation(blow, CROSSING) == Inject(0.3, PowerLoss(target="follower", keep="all"), there)
@@ -204,12 +204,12 @@ def test_the_evidence_names_the_calls_of_its_operations_the_decisive_one_last() 
 
 
 class NoFaults(ReplicatedRegister):
-    """A scenario in which nothing ever strikes."""
+    """A scenario without faults."""
 
     faults: ClassVar = FaultMix()
 
 
-def test_a_scenario_without_faults_is_sketched_too() -> None:
+def test_a_scenario_without_faults_can_be_resampled() -> None:
     plain = Schedule(NoFaults.label(), seed=1, actions=(Call(0.1, "c1", "write", {"value": 1}), Call(0.2, "c1", "read")) * 4)
     calls = tuple(action for action in plain.actions if isinstance(action, Call))
     for named in ((), calls[:2]):
@@ -220,7 +220,7 @@ def test_a_scenario_without_faults_is_sketched_too() -> None:
             assert drawn.noise == Noise()
 
 
-def test_a_torn_write_is_drawn_without_the_stops_around_it() -> None:
+def test_a_torn_write_is_drawn_without_the_surrounding_crashes() -> None:
     calls = tuple(Call(0.3 * place, "c1", "write", {"value": place}) for place in range(1, 9))
     idle = Blow(Inject(2.0, PowerLoss(target="n1")), "n1", ())
     torn = Blow(Inject(1.25, PowerLoss(target=ANY, keep="subset:7")), "n1", (), idle=False)

@@ -1,4 +1,4 @@
-"""Immigrants: short, new schedules that reach a failure by another way."""
+"""Random restarts: short, new schedules that reach a failure in another way."""
 
 from random import Random
 
@@ -73,7 +73,7 @@ class Gateways(Scenario):
 
 @pytest.fixture(scope="module")
 def failure():
-    """The leader stands still in a write, which its client repeats after another write."""
+    """Return a failure in which the leader pauses during a write, and the client repeats that write after another one."""
     actions = (
         Inject(1.0, Pause(target="leader", duration=3.0), Boundary("leader", "passed-on")),
         Call(1.01, "c1", "write", {"value": 1}),

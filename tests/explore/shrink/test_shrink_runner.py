@@ -1,4 +1,4 @@
-"""A candidate that fails sooner, and by another property, than the failure that is being shrunk."""
+"""A candidate may violate another property before it reaches the original failure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What comes out of shrinking: few actions that all matter, faults with names instead of noise, and nothing left to shrink."""
+"""Shrunk schedules have few actions, explicit faults instead of noise, and cannot be shrunk further."""
 
 from __future__ import annotations
 
@@ -72,10 +72,10 @@ def assert_nothing_is_left_to_shrink(shrunk: Shrunk, scenario: type[Scenario]) -
     assert shrink(scenario, shrunk.record).schedule == shrunk.schedule
 
 
-# -- what did nothing ---------------------------------------------------------------------------------
+# -- actions without effect ---------------------------------------------------------------------------
 
 
-def test_what_did_nothing_in_a_run_is_known() -> None:
+def test_actions_without_effect_are_identified() -> None:
     busy = Call(0.1005, "c1", "write", {"value": 2})  # its client waits for an answer
     never = Inject(0.2, Kill(target="n1"), Boundary("n1", "disk:fsync"))
     again = Inject(0.3, Pause(target="n1", duration=0.2))
@@ -83,7 +83,7 @@ def test_what_did_nothing_in_a_run_is_known() -> None:
     assert without_idle(record) == (WRITE, again, READ)
 
 
-def test_a_power_loss_that_loses_nothing_becomes_a_kill_and_what_never_struck_goes() -> None:
+def test_a_harmless_power_loss_becomes_a_kill_and_idle_faults_are_deleted() -> None:
     idle = Inject(0.3, Kill(target="n1"), Boundary("n1", "disk:fsync"))
     record = failing(Schedule("it", 1, (WRITE, Inject(0.2, PowerLoss(target="n1", keep="all", duration=0.1)), idle, READ)), Forgetful)
     shrunk = shrink(Forgetful, record)
@@ -112,7 +112,7 @@ class Expiring(OneServer):
         return await client.request("n1", ("read",), timeout=1)
 
 
-def test_an_action_that_did_nothing_but_put_off_the_end_gives_way_to_the_time_of_the_end(tmp_path: Path) -> None:
+def test_an_action_that_only_delays_recovery_is_replaced_by_calm_at(tmp_path: Path) -> None:
     idle = Inject(2.5, Kill(target="n1"), Boundary("n1", "disk:fsync"))
     assert run(Schedule("it", 1, (WRITE,)), Expiring).failure is None
     shrunk = shrink(Expiring, failing(Schedule("it", 1, (WRITE, idle)), Expiring))
@@ -128,13 +128,13 @@ def test_an_action_that_did_nothing_but_put_off_the_end_gives_way_to_the_time_of
 
 
 class Early(OneServer):
-    """Only where writing takes time can somebody read what a kill then takes back."""
+    """Without disk latency, no client can read a value that a kill then loses."""
 
     hosts: ClassVar = {"n1": early}
     faults = faults.kills()
 
 
-def test_slow_disk_operations_are_told_as_a_slow_disk() -> None:
+def test_disk_noise_becomes_a_slow_disk_fault() -> None:
     slow = tuple(DiskNoise("n1", number, 0.013) for number in range(1, 6))
     actions = (WRITE, Call(0.11, "c2", "read"), Inject(0.12, Kill(target="n1", duration=0.1)), Call(1.0, "c2", "read"))
     shrunk = shrink(Early, failing(Schedule("it", 1, actions, overrides=slow), Early))
@@ -148,7 +148,7 @@ def test_slow_disk_operations_are_told_as_a_slow_disk() -> None:
 NOISY = Schedule("it", 1, (WRITE, READ), noise=Noise(latency=20.0, disk=3.0), overrides=(TaskNoise("n1", 1, 1, (1, 0)),))
 
 
-def test_noise_is_told_by_faults_as_strong_as_it_was_and_nothing_else_changes() -> None:
+def test_replacement_faults_match_the_strength_of_the_noise() -> None:
     told = list(slow_parts(NOISY, OneServer))
     added = [action for form in told for action in form.actions if isinstance(action, Inject)]
     assert len(added) == len(told)
@@ -163,7 +163,7 @@ def test_noise_is_told_by_faults_as_strong_as_it_was_and_nothing_else_changes() 
     assert slowed(NOISY, only_tasks, OneServer, 1).actions == NOISY.actions
 
 
-def test_noise_is_told_by_hosts_that_do_not_hear_of_a_call_or_crash_meanwhile() -> None:
+def test_noise_becomes_message_loss_or_crashes_around_calls() -> None:
     place = Crossing("", "", "killpoint", "before-answer")
     told = [troubled(NOISY, Rough, (place,), number) for number in range(60)]
     assert told == [troubled(NOISY, Rough, (place,), number) for number in range(60)]
@@ -179,7 +179,7 @@ def test_noise_is_told_by_hosts_that_do_not_hear_of_a_call_or_crash_meanwhile() 
     assert nobody_calls.actions, "without calls it is the faults alone"
 
 
-def test_a_lost_message_is_told_as_a_fault_at_its_moment() -> None:
+def test_a_dropped_message_becomes_a_fault_at_the_same_time() -> None:
     lost = MessageNoise("c1", "n1", 1, 0.1234, 0, drop=True)
     told = list(faults_for(lost, NOISY, Rough))
     assert {action.at for action in told} == {0.123}
@@ -191,7 +191,7 @@ def test_a_lost_message_is_told_as_a_fault_at_its_moment() -> None:
 # -- endings ------------------------------------------------------------------------------------------
 
 
-def test_an_ending_has_the_gaps_of_the_run_and_faults_strike_when_they_did() -> None:
+def test_a_tail_resample_keeps_the_gaps_and_injection_times() -> None:
     waits = Inject(0.2, Kill(target=ANY, duration=0.1), Boundary(ANY, "deliver", 2))
     reads = tuple(Call(0.4 + 0.1 * number, "c2", "read") for number in range(4))
     record = run(Schedule("it", 1, (WRITE, waits, *reads)), Forgetful)
@@ -209,7 +209,7 @@ def test_an_ending_has_the_gaps_of_the_run_and_faults_strike_when_they_did() -> 
     assert struck > 10
 
 
-def test_endings_of_long_runs_of_all_sorts_are_valid_schedules() -> None:
+def test_tail_resamples_are_valid_schedules() -> None:
     for number in range(3):
         record = run(generate(Rough, 5, number), Rough)
         for which in range(30):

@@ -1,4 +1,4 @@
-"""Simpler and other forms of schedules: valid ones, of the same vocabulary, and the same for the same number."""
+"""Simplified schedules are valid and deterministic."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_a_pinned_fault_waits_for_the_next_crossing_and_any_host_has_a_name() ->
     assert pinned(waiting, None) is waiting
 
 
-def test_simpler_forms_are_simpler_and_come_to_an_end() -> None:
+def test_simplification_makes_progress_and_terminates() -> None:
     start = Inject(0.3, PowerLoss(target="n1", keep="subset:5", duration=0.7), Boundary("n1", "disk:fsync", 3, "commit"))
     seen, todo = [start], [start]
     while todo:
@@ -48,7 +48,7 @@ def test_variants_keep_the_actions_and_draw_other_seeds() -> None:
     assert all(list(strangers(each, CivicTrust)) == [] for each in variants)
 
 
-def test_a_lull_lies_between_two_things_that_happen_to_a_host() -> None:
+def test_lulls_lie_between_two_events_of_a_host() -> None:
     happened = [("n1", 0.1), ("n1", 0.3), ("n2", 0.35), ("n1", 0.3001), ("n1", 0.5), ("n1", 0.9)]
     trace = [TraceEvent(index, time, "deliver", host, None, {}) for index, (host, time) in enumerate(happened)]
     assert [*lulls(trace, "n1", 0.2)] == [0.4001, 0.7]
@@ -64,7 +64,7 @@ def test_unique_arguments_are_counted_from_one() -> None:
     assert lookup == calls[1], "what merely refers to a number is not unique"
 
 
-def test_noise_of_later_lives_goes_with_them_where_a_stop_is_taken_out() -> None:
+def test_deleting_a_crash_renumbers_the_noise_of_later_incarnations() -> None:
     actions = (Inject(0.1, Kill(target="n1")), Inject(0.2, Kill(target="n2")), Inject(0.3, Kill(target="leader")), Call(0.4, "c1", "audit"))
     noise = (
         *(MessageNoise("n1", "n2", life, 0.5, 0, delay=0.1) for life in (1, 2, 3)),

@@ -1,4 +1,4 @@
-"""Fewer actions can do where another one has other details, or where a fault strikes once more."""
+"""A schedule can lose an action if another action changes or a fault is repeated."""
 
 import msgspec
 
@@ -18,7 +18,7 @@ ACTIONS = (
 SCHEDULE = Schedule("shardex", 4, ACTIONS, mutant="removals-forgotten")
 
 
-def test_each_has_one_action_less_and_at_most_one_that_is_new():
+def test_each_swap_deletes_one_action_and_changes_at_most_one():
     found = list(exchanges(SCHEDULE, ShardexScenario))
     assert len(found) > 50
     for schedule in found:
@@ -26,7 +26,7 @@ def test_each_has_one_action_less_and_at_most_one_that_is_new():
         assert len([action for action in schedule.actions if action not in ACTIONS]) == 1
 
 
-def test_what_calls_add_up_to_fewer_do_with_larger_arguments():
+def test_fewer_calls_with_larger_arguments_replace_many():
     assert run(SCHEDULE, ShardexScenario).failure is not None
     for place in range(4):
         fewer = SCHEDULE.replace(actions=(*ACTIONS[:place], *ACTIONS[place + 1 :]))
@@ -34,7 +34,7 @@ def test_what_calls_add_up_to_fewer_do_with_larger_arguments():
     assert any(run(schedule, ShardexScenario).failure is not None for schedule in exchanges(SCHEDULE, ShardexScenario))
 
 
-def test_a_fault_that_strikes_once_more_does_what_took_many_calls():
+def test_a_repeated_fault_replaces_many_calls():
     added = (Call(0.1, "c1", "add", {"document": 10, "count": 2}), Call(0.2, "c1", "add", {"document": 22, "count": 3}))
     removed = Call(0.4, "c1", "remove", {"document": 10})
     once = SCHEDULE.replace(actions=(*added, removed, Inject(1.0, Kill(target="index"))))
@@ -44,7 +44,7 @@ def test_a_fault_that_strikes_once_more_does_what_took_many_calls():
     assert any(run(schedule, ShardexScenario).failure is not None for schedule in twice)
 
 
-def test_a_call_comes_behind_a_fault_where_that_needs_an_action_less():
+def test_a_call_moves_after_a_fault_if_that_saves_an_action():
     actions = (Call(0.1, "c1", "a"), Call(0.2, "c1", "b"), Inject(0.2, Kill(target="index")), Call(0.2, "c2", "a"))
     wait = Inject(0.2, Kill(target="other"))
     found = [schedule.actions for schedule in reorderings(SCHEDULE.replace(actions=(*actions[:2], wait, actions[3], actions[2])))]
