@@ -49,7 +49,7 @@ def test_it_goes_on_for_a_while_and_says_how_to_go_on(capsys: pytest.CaptureFixt
 
 def test_the_summary_says_how_much_was_new_lately(killpoint: Killpoint) -> None:
     out = killpoint("explore", ONE_SERVER, "--examples", 20).out
-    assert re.search(r"of the last 10 met a situation that none before had", out)
+    assert re.search(r"of the last 10 reached a new situation", out)
     lately = killpoint("explore", ONE_SERVER, "--examples", 20, "--json").document["lately"]
     assert isinstance(lately, dict)
     assert lately["schedules"] == 10
@@ -80,7 +80,7 @@ def test_what_failed_before_is_tried_first(capsys: pytest.CaptureFixture[str]) -
     code, out = explored(capsys, REGISTER, "--seed", "8")
     assert code == 1
     assert "Linearizable(Register) fails: " in out
-    assert "Has failed before, and does so still: 14 actions; noise 0:\n" in out
+    assert "Has failed before and still fails: 14 actions; noise 0:\n" in out
     assert f"Replay:   killpoint replay {path}\n" in out
     assert f"Go on:    killpoint explore {REGISTER} --seed 8 --examples 300 --start 0" in out
     code, out = explored(capsys, REGISTER, "--json")

@@ -45,7 +45,7 @@ def test_a_failing_schedule_is_shrunk_and_saved_beside_it(killpoint: Killpoint) 
 def test_shrinking_that_used_up_its_runs_says_so_and_can_go_on(killpoint: Killpoint) -> None:
     ended = killpoint("shrink", saved(), "--runs", 5)
     assert "(5 runs, " in ended.out
-    assert "its runs were the limit, `killpoint shrink` goes on" in ended.out
+    assert "reached the run limit, continue with `killpoint shrink`" in ended.out
     (path,) = Path().glob("long-*.json")
     assert "to 3 (" in killpoint("shrink", path).out
 
