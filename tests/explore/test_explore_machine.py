@@ -41,7 +41,7 @@ STALE = Schedule(
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
     """Limit shrinking, because these tests check the failure report and not its size."""
-    monkeypatch.setattr("killpoint.explore.shrink.BUDGET", 150)
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 150)
 
 
 @pytest.fixture(autouse=True)

@@ -9,8 +9,7 @@ import trio
 from drilled import Crashing, Lonely, Planned, Store
 
 from killpoint import Drill, ends, faults, observes
-from killpoint.explore.drills import drills_of, judged, planned, simulated
-from killpoint.explore.drills import runner as conduct
+from killpoint.explore.drills import conduct, drills_of, judged, planned, simulated
 from killpoint.explore.drills.drill import DrillError
 from killpoint.properties.verdict import Status
 from killpoint.report.drill import Check, DrillReport
@@ -140,7 +139,7 @@ def test_an_invalid_drills_attribute_is_refused() -> None:
             drills_of(type("Wrong", (Store,), {"drills": listed}))
     with pytest.raises(DrillError, match="calls 'subtract'; Store has add, everything"):
         planned(Drill("mine", faults.Kill(target="n1"), load=("subtract",)), Store)
-    with pytest.raises(ValueError, match="by is 'somebody'"):
+    with pytest.raises(ValueError, match="not 'somebody'"):
         observes("somebody", role="leader")
     with pytest.raises(ValueError, match="maybe"):
         ends("add", "maybe")

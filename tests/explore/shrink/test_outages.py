@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore import shrink as shrinking
+from killpoint.explore.shrink import shrinker as shrinking
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.faults import Kill
 from killpoint.sim.schedule import Call, Inject, Schedule
