@@ -28,4 +28,4 @@ def killpoint(capsys: pytest.CaptureFixture[str]) -> Killpoint:
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
     """These tests are about what is told of a failure, not about how small it gets."""
-    monkeypatch.setattr("killpoint.explore.shrink.BUDGET", 150)
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 150)

@@ -61,7 +61,7 @@ def test_shrinking_goes_on_with_what_was_not_tried_yet(killpoint: Killpoint, mon
 
     real = trials.run
     monkeypatch.setattr(trials, "run", noting)
-    monkeypatch.setattr("killpoint.explore.shrink.SLICE", 10)
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.SLICE", 10)
     killpoint("shrink", path, "--runs", 60)
     first, noted = [*tried], codec.read(path).made_by
     assert int(noted[STEP]) > 0

@@ -72,7 +72,7 @@ def pytest_runtest_logreport(report):
 
 @pytest.fixture
 def project(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
-    monkeypatch.setattr("killpoint.explore.shrink.BUDGET", 60)  # and as it was, when the test is over
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 60)  # and as it was, when the test is over
     pytester.makeconftest(SHORT_SHRINKING)
     pytester.makepyfile(replicated_register=REGISTER.read_text(), test_example=EXAMPLE)
     pytester.makeini("[pytest]\naddopts = --strict-markers -p no:cacheprovider\nfilterwarnings = error\n")

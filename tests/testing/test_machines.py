@@ -52,7 +52,7 @@ def count(notes):
 
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch):
-    monkeypatch.setattr("killpoint.explore.shrink.BUDGET", 60)
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 60)
 
 
 class Steps(ClusterMachine):

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from ....explore.drills import Drill, Ended, ends, observes, planned
-from ....explore.drills import runner as conduct
+from ....explore.drills import Drill, Ended, conduct, ends, observes, planned
 from ....properties.history import Outcome
 from ....report.drill import DrillReport
 from ....report.verdicts import columns
