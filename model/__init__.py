@@ -1,4 +1,4 @@
-"""The systems under test, written as their own authors would write them."""
+"""Reference systems under test (CivicTrust, Statehouse, Shardex) and the Raft, log and Merkle tree libraries they use."""
 
 import os
 
@@ -6,5 +6,5 @@ assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.model, not as {__name__}: a bare import makes a second copy of every class"
 )
 
-# In a clone this folder is reached through a link; debuggers know its files by the path that people open.
+# In a clone, this folder is reached through a symlink.  Resolve it, so that breakpoints set by real path work.
 __path__[:] = map(os.path.realpath, __path__)

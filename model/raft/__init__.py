@@ -1,4 +1,4 @@
-"""Raft: a core without input and output (`core`), its storage, and a thin trio shell over the Host protocol (`node`)."""
+"""Raft: a sans-I/O core (`core`), its storage (`storage`) and a trio driver that runs on a `Host` (`node`)."""
 
 from .codec import decode_message, encode_message
 from .config import Config

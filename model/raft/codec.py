@@ -1,6 +1,7 @@
-"""Messages between members as bytes, for real networks: one message by itself, with its kind and without a version.
+"""Encoding of Raft messages for real networks.
 
-Members of one cluster run the same release, or releases that agree about these; what is kept (logs, snapshots) has a version.
+Each message is encoded separately, with its kind but no version.  All members must therefore run releases that agree on the messages.
+Stored data (logs and snapshots) is versioned.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
 
 
 class _Wire(msgspec.Struct, frozen=True, array_like=True, tag_field="kind"):
-    """The fields of each message, in its order, behind the name of its kind; only entries are different."""
+    """Base of the wire structs: a kind tag, then the message's fields in order.  Only log entries are converted."""
 
     term: _Count
 
@@ -114,10 +115,10 @@ _decode = msgspec.msgpack.Decoder(_AnyWire).decode
 
 
 def encode_message(message: RaftMessage, encode: Encode = encode_value) -> bytes:
-    """The bytes of a message.  Commands that are structs need their own `encode`, as for `RaftStorage`.
+    """Encode a message.  If commands are structs, pass the same `encode` as to `RaftStorage`.
 
     Raises:
-        TypeError: a command cannot be encoded.
+        TypeError: A command cannot be encoded.
     """
     if isinstance(message, Append):
         entries = tuple(store_entry(entry, encode) for entry in message.entries)
@@ -127,10 +128,10 @@ def encode_message(message: RaftMessage, encode: Encode = encode_value) -> bytes
 
 
 def decode_message(data: bytes, decode: Decode = decode_value) -> RaftMessage:
-    """The message whose bytes these are.
+    """Decode a message that `encode_message` produced.
 
     Raises:
-        ValueError: these are the bytes of no message.
+        ValueError: `data` is not a Raft message.
     """
     try:
         wire = _decode(data)

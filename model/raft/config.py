@@ -1,4 +1,4 @@
-"""Parameters of a Raft cluster, the same on all its hosts."""
+"""Configuration that all hosts of a Raft cluster share."""
 
 from __future__ import annotations
 
@@ -7,21 +7,24 @@ import msgspec
 __all__ = ["SNAPSHOT_CHUNK", "Config"]
 
 SNAPSHOT_CHUNK = 65_536
-"""Bytes of a snapshot in one message, by default."""
+"""Default number of snapshot bytes per message."""
 
 
 class Config(msgspec.Struct, frozen=True):
-    """Times are in seconds.
+    """Raft parameters.  Times are in seconds.
 
-    `election_timeout` is the range from which a host draws its own; the lower end is also how long a follower that heard from a
-    leader refuses to help to depose it (pre-vote), the upper end how long a leader stays without hearing from a majority
-    (check-quorum).  `append_batch` is how many entries one message carries at most.
-
-    After `snapshot_every` applied entries a host takes a snapshot and cuts its log; 0: never.  `snapshot_chunk` is how many bytes of a
-    snapshot one message carries at most.
+    Attributes:
+        heartbeat: Interval between the leader's heartbeats.
+        election_timeout: Range from which each host draws its timeout.  After hearing from a leader, a follower refuses pre-votes for the
+            lower bound.  A leader steps down if no majority answers within the upper bound.
+        append_batch: Maximum number of entries per message.
+        pre_vote: Whether a host holds a pre-vote before it starts an election.
+        check_quorum: Whether a leader steps down when it loses contact with a majority.
+        snapshot_every: Number of applied entries between snapshots.  0 disables automatic snapshots.
+        snapshot_chunk: Maximum number of snapshot bytes per message.
 
     Raises:
-        ValueError: a time is not positive, the range is reversed or not longer than a heartbeat, a batch or chunk is below 1, or
+        ValueError: The times do not satisfy 0 < heartbeat < lower bound <= upper bound, a batch or chunk size is below 1, or
             `snapshot_every` is negative.
     """
 

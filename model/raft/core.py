@@ -1,21 +1,20 @@
-"""Raft as a state machine without input or output, in the manner of etcd/raft.
+"""Raft as a sans-I/O state machine, in the style of etcd/raft.
 
-Nothing here knows a clock, a socket or a disk.  The shell steps the core with what happened (`receive`, `tick`, `propose`,
-`read`), each with the time (seconds on any clock that does not go backwards), and takes what is to be done (`take`): persist,
-then send, apply and answer.  It calls `tick` when `deadline` has come.  Any number of steps may come before a `take`: their
-effects are one batch, which is group commit.  Entropy is a `random.Random` of the shell's, drawn from only when an election
-timer is armed anew, not at every heartbeat.
+The core uses no clock, socket or disk.  A driver feeds it inputs (`receive`, `tick`, `propose`, `read`), each with the time in seconds on a
+monotonic clock.  The driver then collects the effects with `take`: it persists first, then sends, applies and answers.  It calls `tick`
+when `deadline` is reached.  All inputs between two calls of `take` share one batch of effects, which gives group commit.  The driver
+supplies a `random.Random`, which is used when an election timer is re-armed but not at every heartbeat.
 
-Each rule of the protocol is one small method, named for it, so that it can be read, tested and broken by itself.  What all members
-have is in `member`, what a leader does in `leading`; here are elections and the follower.
+Each protocol rule is one small method, so that a test can check it and a mutant can override it.  This module holds elections and the
+follower.  `member` holds the state common to all roles, and `leading` holds the leader.
 
-The core is total: no message makes it raise, whatever the sender believes.  Whether a run was safe is for properties to say.
+No message makes the core raise, even if it violates the protocol.  Safety is checked by the properties of a run.
 
-Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and Ongaro's thesis: membership changes one
-at a time (4), log compaction (5), pre-vote (9.6), check-quorum (6.2), the no-op at the start of a term and the read index (6.4).  Flow
-control and conflict hints are etcd's.
+Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and Ongaro's thesis: single-server membership
+changes (4), log compaction (5), pre-vote (9.6), check-quorum (6.2), the no-op at the start of a term and the read index (6.4).  Flow
+control and conflict hints follow etcd.
 
-Cost: a heartbeat and its answer take 2.5 microseconds in all (leader, follower, leader); an entry one hash per host.
+Cost: a heartbeat and its reply take 2.5 microseconds in total (leader, follower, leader).  An entry costs one hash per host.
 """
 
 from __future__ import annotations
@@ -45,13 +44,21 @@ __all__ = ["Raft"]
 
 
 class Raft(Leading):
-    """One member.  `saved` is what its storage kept; `now` is the time at which it (re)starts.
+    """The Raft state machine of one member.
 
-    `peers` are the others as long as neither log nor snapshot names the members; None: wait to be added to a cluster.
+    Callers may read, but not set, `role`, `term`, `vote`, `leader` (None if unknown), `log`, `commit`, `members`, `snapshot` and
+    `forgotten`.
 
-    Public state, to be read only: `role`, `term`, `vote`, `leader` (None if unknown), `log`, `commit`, `members`, `snapshot`, and
-    `forgotten`: 0, or the index up to which this host had acknowledged the log, as its leader says, and does not have it any more.  Such
-    a host may have forgotten a vote as well, so it has to leave the cluster, and to join again with an empty disk.
+    `forgotten` is 0 unless the leader reports that this host lost entries that it had acknowledged.  It is then the last acknowledged
+    index.  Such a host may have lost a vote too, so it must leave the cluster and rejoin with an empty disk.
+
+    Args:
+        name: This host's name.
+        peers: The other members, used until the log or a snapshot lists the members.  None means wait to be added to a cluster.
+        random: Source of election timeouts.
+        now: Time of this start or restart, in seconds.
+        saved: State recovered from storage.
+        config: Raft parameters.
     """
 
     __slots__ = (
@@ -66,15 +73,15 @@ class Raft(Leading):
         self._answers: set[str] = set()
         self.forgotten = 0
 
-    # ---- what the shell calls, besides `propose`, `compact` and what concerns the membership
+    # ---- driver interface (`propose`, `compact` and membership changes are in the base classes)
 
     @property
     def deadline(self) -> float:
-        """When `tick` is to be called, unless something else happens before."""
+        """The time at which the driver must call `tick`.  Other inputs may move it."""
         return self._heartbeat_at if self.role is Role.LEADER else self._election_at
 
     def tick(self, now: float) -> None:
-        """Time has passed."""
+        """Advance the clock to `now`.  Campaign, step down or send a heartbeat if one of these is due."""
         self._now = now
         if self.role is not Role.LEADER:
             if now >= self._election_at:
@@ -87,7 +94,7 @@ class Raft(Leading):
             self._round_due = True
 
     def receive(self, now: float, sender: str, message: RaftMessage) -> None:
-        """A message came.  From a host that is no member it is ignored, unless it may be one of a membership not known here yet."""
+        """Process a message.  Ignore a sender that is not a member, unless `heeds_stranger` allows it."""
         self._now = now
         if sender not in self._targets and not self.heeds_stranger(message):
             return
@@ -108,7 +115,7 @@ class Raft(Leading):
             self._on_forgotten(sender, message)  # type: ignore[arg-type]
 
     def read(self, now: float, request: int) -> bool:
-        """Ask for a linearizable read; False if this host does not lead.  Dropped when it ceases to lead."""
+        """Start a linearizable read.  Return False if this host is not the leader.  Pending reads are dropped when it steps down."""
         self._now = now
         if self.role is not Role.LEADER:
             return False
@@ -116,7 +123,7 @@ class Raft(Leading):
         return True
 
     def take(self) -> Effects | None:
-        """What is to be done since the last `take`; None if nothing is."""
+        """Return and clear the effects produced since the last call, or None if there are none."""
         if self._round_due:
             self._send_round()
         elif self._replicate_due:
@@ -134,21 +141,21 @@ class Raft(Leading):
         return effects
 
     def reaches_majority(self, now: float) -> bool:
-        """False as soon as this host knows that it cannot reach a majority, until it hears from one again.
+        """Return False from the moment this host knows that it cannot reach a majority until it hears from one again.
 
-        A leader knows when too few have answered within the longest election timeout; others, when too few have answered their last round
-        of votes or pre-votes by the time that their next one is due.
+        A leader knows when too few hosts have replied within the longest election timeout.  A candidate knows when too few have replied to
+        its vote or pre-vote requests before its timer expires again.
         """
         return self.has_quorum_contact(now) if self.role is Role.LEADER else not self._cut_off
 
     # ---- elections
 
     def may_campaign(self) -> bool:
-        """Who is no member stands for no election, except while its removal may still be undone: it may be needed until then."""
+        """Return True if this host is a member, or if a membership change is uncommitted and may still be undone."""
         return self._own == 1 or self.change_is_under_way()
 
     def campaign(self) -> None:
-        """The election timer ran out: ask whether one would be elected, or without pre-vote begin at once."""
+        """Handle an election timeout: start a pre-vote, or an election if pre-vote is off."""
         if self.role is not Role.FOLLOWER and self._own + len(self._answers) < self._quorum:
             self._cut_off = True
         self._arm_election_timer()
@@ -165,7 +172,7 @@ class Raft(Leading):
             self.start_election()
 
     def start_election(self) -> None:
-        """A new term, and the own vote in it."""
+        """Increment the term, vote for this host and request votes."""
         self.role = Role.CANDIDATE
         self.leader = None
         self.term += 1
@@ -176,36 +183,37 @@ class Raft(Leading):
             self.become_leader()
 
     def log_is_current(self, request: VoteRequest) -> bool:
-        """The candidate's log is at least as up to date as ours: last terms decide, then lengths."""
+        """Return True if the candidate's log is at least as up to date as this host's.  Compare last terms, then lengths."""
         return (request.last_term, request.last) >= (self.log.last_term, self.log.last)
 
     def grant_vote(self, candidate: str, request: VoteRequest) -> bool:
-        """One vote per term, first come, first served, and only for a log that lacks nothing of ours."""
+        """Return True if this host has not voted for another candidate in this term and the candidate's log is up to date."""
         return request.term == self.term and self.vote in (None, candidate) and self.log_is_current(request)
 
     def grant_pre_vote(self, request: VoteRequest) -> bool:
-        """Whether we would vote so; not while we hear from a leader."""
+        """Return True if this host would vote for the candidate in the proposed term and knows of no live leader."""
         return request.term > self.term and not self.leader_is_alive() and self.log_is_current(request)
 
     def leader_is_alive(self) -> bool:
-        """We lead, or have heard from a leader within the shortest election timeout."""
+        """Return True if this host is the leader or has heard from one within the shortest election timeout."""
         silence = self._now - self._heard_leader
         return self.role is Role.LEADER or (self.leader is not None and silence < self.config.election_timeout[0])
 
     def counts_vote(self, reply: VoteReply) -> bool:
-        """The reply is a vote in the election that goes on now, not in an earlier one."""
+        """Return True if `reply` grants a vote in the current election or pre-vote."""
         if reply.pre:
             return reply.granted and self.role is Role.PRE_CANDIDATE and reply.term == self.term + 1
         return reply.granted and self.role is Role.CANDIDATE and reply.term == self.term
 
     def heeds_stranger(self, message: RaftMessage) -> bool:
-        """Whether to take this from a host that is no member, as far as we know.
+        """Return True if this message should be processed although its sender is not a known member.
 
-        Our log may lack the change that made it one.  So it may lead us, and a candidate that counts us among the members may ask for our
-        vote; but not while we hear from a leader, or hosts that were removed would disturb those that are left (Ongaro's thesis, 4.2.3).
+        The local log may lack the entry that added the sender.  So appends and snapshots are accepted.  A vote request is accepted if the
+        candidate lists this host as a member, except in two cases:
 
-        Nor without a log: whoever was added had one by then.  A host that counts as a member and has none has lost its disk, and with it
-        what it had acknowledged and whom it had voted for; it gets its vote back when it was removed and added again.
+        - A leader is alive.  Otherwise removed hosts could disrupt the cluster (Ongaro's thesis, 4.2.3).
+        - The local log is empty.  A host receives the log before it is added, so an empty log means that it lost its disk and its votes.
+          It may vote again after it is removed and added back.
         """
         kind = type(message)
         if kind is CandidateRequest:
@@ -253,10 +261,12 @@ class Raft(Leading):
     # ---- the follower's log
 
     def accept_leader(self, sender: str, term: int) -> bool:
-        """Follow whoever leads this term, which is not below ours; the own election is put off."""
+        """Follow `sender` in `term`, which is at least the current term, and postpone the election.  Return False if this host leads that
+        term.
+        """
         if term > self.term or self.role is not Role.FOLLOWER or self.leader != sender:
             if term == self.term and self.role is Role.LEADER:
-                return False  # two leaders in one term: a vote was lost, and neither can know better
+                return False  # Two leaders in one term mean that a vote was lost.  Neither has the better claim.
             self.become_follower(term, sender)
             self._cut_off = False
         self._heard_leader = self._now
@@ -264,7 +274,7 @@ class Raft(Leading):
         return True
 
     def accept_entries(self, previous: int, entries: tuple[Entry, ...]) -> None:
-        """Take a leader's entries behind `previous`.  Only a real conflict truncates: messages may come late and repeated."""
+        """Append the leader's entries after index `previous`.  Truncate only on a conflict, because messages may be late or duplicated."""
         for position, entry in enumerate(entries):
             index = previous + 1 + position
             if not self.log.matches(index, entry.term):
@@ -272,7 +282,7 @@ class Raft(Leading):
                 return
 
     def commit_from_leader(self, message: Append) -> int:
-        """How far a leader's message commits our log: not beyond what it has shown to agree."""
+        """Return the leader's commit index, capped at the last entry that `message` proves to match."""
         return min(message.commit, message.previous + len(message.entries))
 
     def _on_append(self, sender: str, message: Append) -> None:
@@ -294,11 +304,11 @@ class Raft(Leading):
     # ---- the follower and snapshots
 
     def snapshot_is_stale(self, index: int, term: int) -> bool:
-        """Our log has all that a snapshot covers: it must not be replaced, since what follows may have been acknowledged."""
+        """Return True if the log already covers the snapshot.  Installing it could then discard acknowledged entries."""
         return index <= self.commit or self.log.matches(index, term)
 
     def _on_forgotten(self, sender: str, message: Forgotten) -> None:
-        """Believe the leader, unless the log has caught up meanwhile."""
+        """Record that acknowledged entries were lost, unless the log has caught up since."""
         if (message.term, sender) == (self.term, self.leader) and not self.log.matches(message.index, message.entry_term):
             self.forgotten = message.index
 
@@ -313,13 +323,13 @@ class Raft(Leading):
             self.commit = max(self.commit, part.index)
         else:
             data = self._incoming.add(sender, part)
-            if data is None or not self._installed_from(data, part.index):
+            if data is None or not self._try_install(data, part.index):
                 self._messages.append((sender, SnapshotReply(self.term, part.index, part.round, self._incoming.received)))
                 return
         self._messages.append((sender, AppendReply(self.term, True, part.index, part.round)))
 
-    def _installed_from(self, data: bytes, index: int) -> bool:
-        """Install the snapshot with these bytes; False if they are none, and it has to be sent again."""
+    def _try_install(self, data: bytes, index: int) -> bool:
+        """Install the encoded snapshot.  Return False if it is invalid and must be sent again."""
         try:
             snapshot = Snapshot.decode(data)
         except ValueError:

@@ -1,6 +1,6 @@
-"""What a step of the Raft core asks of its shell, and what the shell gives back after a restart.
+"""The effects that the Raft core returns to its driver, and the state that the driver passes back after a restart.
 
-The order is the protocol's promise: `persist` must be durable before any of the rest is done.
+Safety depends on the order: `persist` must be durable before any other effect is performed.
 """
 
 from __future__ import annotations
@@ -15,19 +15,22 @@ __all__ = ["Committed", "Effects", "HardState", "Persist", "Read", "Saved"]
 
 
 class HardState(msgspec.Struct, frozen=True, array_like=True):
-    """What must survive besides the log: the current term and who got this host's vote in it."""
+    """The durable state besides the log: the current term and this host's vote in it."""
 
     term: int = 0
     vote: str | None = None
 
 
 class Persist(msgspec.Struct, frozen=True):
-    """What to make durable, all of it or nothing.
+    """A change that must become durable atomically.
 
-    `hard_state` is None if it did not change.  `first` is 0 if the log did not change, else from index `first` (1 is the log's
-    first) on the log is exactly `entries`: what was there is truncated.  `summary` is (term, chain) of each, for observers.
-
-    With a `snapshot`, all that is to be kept is here: `first` is the index behind it, and the log before may go once it is durable.
+    Attributes:
+        hard_state: The new term and vote, or None if they did not change.
+        first: The first changed log index (indices start at 1), or 0 if the log did not change.
+        entries: Entries that replace the whole log from `first` on.
+        summary: The (term, chain) of each entry, for observers.
+        snapshot: If set, this object holds the complete state and `first` is the index after the snapshot.  The earlier log may be deleted
+            once the snapshot is durable.
     """
 
     hard_state: HardState | None
@@ -38,7 +41,7 @@ class Persist(msgspec.Struct, frozen=True):
 
 
 class Saved(msgspec.Struct, frozen=True):
-    """What a host's storage kept, from which the core begins.  `entries` follow the snapshot, if there is one."""
+    """The state recovered from a host's storage.  `entries` follow the snapshot, if there is one."""
 
     hard_state: HardState = HardState()
     entries: tuple[Entry, ...] = ()
@@ -46,7 +49,7 @@ class Saved(msgspec.Struct, frozen=True):
 
 
 class Committed(msgspec.Struct, frozen=True):
-    """An entry to apply.  `chain` is the hash of the log up to it."""
+    """A committed entry to apply.  `chain` is the hash of the log up to and including it."""
 
     index: int
     chain: str
@@ -61,11 +64,14 @@ class Read(msgspec.Struct, frozen=True):
 
 
 class Effects(msgspec.Struct):
-    """Everything since the last `take`: do `persist` first, the rest when it is durable.
+    """The effects since the last `take`.  Perform `persist` first, and the rest once it is durable.
 
-    `messages` are (receiver, message); `committed` is what is newly so, each index once, in order; `reads` are confirmed.
-    `role`, `term` and `leader` are the core's at the time of the `take`, to be told when they are durable.  `install` is a snapshot that
-    came from the leader: the state machine begins anew with it, before it applies what is committed.
+    Attributes:
+        messages: (receiver, message) pairs to send.
+        committed: Newly committed entries, in order.  Each index is delivered once.
+        reads: Reads that a majority has confirmed.
+        role: The core's role at the time of `take`.  Report it, `term` and `leader` only once they are durable.
+        install: A snapshot from the leader.  Restore the state machine from it before applying `committed`.
     """
 
     persist: Persist | None

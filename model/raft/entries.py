@@ -1,6 +1,6 @@
-"""Entries of the log as bytes, for the disk and for real networks.
+"""Encoding of log entries for the disk and for real networks.
 
-A command is encoded by itself, so that a state machine whose commands are structs brings its own pair of functions.
+Commands are encoded separately, so that a state machine whose commands are structs can supply its own encoder and decoder.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ Encode: TypeAlias = Callable[[Value], bytes]
 Decode: TypeAlias = Callable[[bytes], Value]
 
 encode_value: Encode = msgspec.msgpack.Encoder().encode
-"""The bytes of a command made of plain values.  Structs need a `decode` that knows their types."""
+"""The default command encoder.  Commands that are structs also need a `decode` that knows their types."""
 
 
 def decode_value(data: bytes) -> Value:
-    """The command whose bytes these are, with tuples for arrays.
+    """Decode a command of plain values.  Arrays become tuples.
 
     Raises:
-        msgspec.DecodeError: these are no such bytes.
+        msgspec.DecodeError: `data` does not encode a plain value.
     """
     return _freeze(msgspec.msgpack.decode(data))
 
@@ -45,7 +45,7 @@ def _freeze(value: Value) -> Value:
 
 
 class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
-    """An entry as bytes.  `command` is None for the no-op; `client` is set if the command came in a client's `Request`."""
+    """An entry with an encoded command.  `command` is None for the no-op.  `client` is set if the command came in a `Request`."""
 
     term: int
     command: bytes | None = None
@@ -54,13 +54,13 @@ class StoredEntry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ReadEntry(StoredEntry, frozen=True, array_like=True):
-    """An entry as it is read, with one field more, which only a change of the membership has."""
+    """A `StoredEntry` plus `members`, which only membership changes set.  All entries are decoded as this type."""
 
     members: tuple[str, ...] | None = None
 
 
 def store_entry(entry: Entry, encode: Encode) -> StoredEntry:
-    """What is written for an entry."""
+    """Convert an entry to its stored form."""
     command = entry.command
     if command is None:
         return StoredEntry(entry.term)
@@ -72,7 +72,7 @@ def store_entry(entry: Entry, encode: Encode) -> StoredEntry:
 
 
 def load_entry(stored: ReadEntry, decode: Decode) -> Entry:
-    """The entry for which this was written."""
+    """Convert a stored entry back to an `Entry`."""
     if stored.members is not None:
         return Entry(stored.term, Members(stored.members))
     if stored.command is None:

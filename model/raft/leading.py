@@ -1,7 +1,7 @@
-"""What a leader does: it replicates its log, commits, confirms reads, and brings hosts into the cluster and out of it.
+"""The leader's part of Raft: replication, commit, read confirmation and membership changes.
 
-A host that is to be added first gets the log, or a snapshot and the rest of the log, without counting for a majority; so a cluster never
-waits for a disk that is still empty (Ongaro's thesis, 4.2.1).  One that was removed is told so before it is left alone.
+A joining host first catches up without counting towards a majority, so the cluster never waits for an empty disk (Ongaro's thesis, 4.2.1).
+A removed host keeps receiving the log until it has the entry that removed it.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from .transfer import Outgoing
 
 __all__ = ["Leading"]
 
-PATIENCE = 10
-"""Longest election timeouts without an answer after which a leader gives up a host that is joining or leaving."""
+GIVE_UP_TIMEOUTS = 10
+"""A leader gives up on a joining or leaving host after this many maximum election timeouts without a reply."""
 
 
 class Leading(Member):
-    """The leader's part of `Raft`; see there."""
+    """The base class of `Raft` that implements the leader role."""
 
     __slots__ = (
         "_confirmed",
@@ -42,7 +42,7 @@ class Leading(Member):
 
     def __init__(self, name: str, peers: Sequence[str] | None, random: Random, now: float, saved: Saved, config: Config) -> None:
         super().__init__(name, peers, random, now, saved, config)
-        # When the next heartbeat is due, the number of the last round, and reads that wait for one.
+        # The next heartbeat time, the number of the last heartbeat round, and the reads that wait for a round.
         self._heartbeat_at = now
         self._round = 0
         self._reads: deque[tuple[int, Read]] = deque()
@@ -53,7 +53,7 @@ class Leading(Member):
         self._joining: str | None = None
 
     def become_leader(self) -> None:
-        """Lead: nothing is known of the others' logs, and a no-op entry makes what is before it committable."""
+        """Become the leader: reset each follower's progress and append a no-op, which lets earlier entries commit."""
         self.role = Role.LEADER
         self.leader = self.name
         self._cut_off = False
@@ -64,7 +64,7 @@ class Leading(Member):
         self._advance_commit()
 
     def leave_office(self) -> None:
-        """Reads that wait are dropped, and so is a host that was joining."""
+        """Drop pending reads and abandon the joining host, if any."""
         super().leave_office()
         self._round_due = self._replicate_due = False
         self._reads.clear()
@@ -72,9 +72,9 @@ class Leading(Member):
         self._joining = None
 
     def propose(self, now: float, command: Value) -> tuple[int, int] | None:
-        """Append a command to the log: its (index, term), or None if this host does not lead.
+        """Append a command to the log.  Return its (index, term), or None if this host is not the leader.
 
-        It is committed if and when (index, entry of that term) appears among the committed entries.
+        The command is committed when `take` delivers a committed entry with that index and term.
 
         Raises:
             TypeError: msgspec cannot encode the command.
@@ -89,14 +89,14 @@ class Leading(Member):
         return place
 
     def has_quorum_contact(self, now: float | None = None) -> bool:
-        """Check-quorum: a majority, with the leader itself, has answered within the longest election timeout."""
+        """Return True if a majority, counting the leader, has replied within the longest election timeout (check-quorum)."""
         since = (self._now if now is None else now) - self.config.election_timeout[1]
         return self._own + sum(progress.heard >= since for progress in self._progress.values()) >= self._quorum
 
     # ---- replication
 
     def may_commit(self, index: int) -> bool:
-        """Only an entry of the own term is committed by counting; earlier ones with it (figure 8 of the paper)."""
+        """Return True if the entry is from the current term.  Older entries commit only through a later one (figure 8 of the paper)."""
         return self.log.term(index) == self.term
 
     def _on_append_reply(self, sender: str, reply: AppendReply) -> None:
@@ -134,20 +134,20 @@ class Leading(Member):
                 self._resign()
 
     def _replicate(self) -> None:
-        """Send news to those whose place in the log is known; the others are being probed."""
+        """Send new entries and the commit index to every follower that is not being probed."""
         self._replicate_due = False
         for peer, progress in self._targets.items():
             if not progress.probing:
                 self._send_append(peer, progress)
 
     def _send_round(self) -> None:
-        """A heartbeat round: to everyone."""
+        """Send a heartbeat round to every follower."""
         self._round_due = self._replicate_due = False
         self._round += 1
         for peer, progress in self._targets.items():
             self._send_append(peer, progress)
         if self._targets is not self._progress:
-            self._see_off()
+            self._drop_non_members()
 
     def _send_append(self, peer: str, progress: Progress) -> None:
         previous = progress.next - 1
@@ -166,7 +166,10 @@ class Leading(Member):
     # ---- snapshots
 
     def cut_at(self, index: int) -> int:
-        """A leader keeps what followers that answer still lack, since a snapshot would cost them more; at most `snapshot_every` entries."""
+        """Return the index up to which the in-memory log is compacted.
+
+        A leader keeps up to `snapshot_every` entries that responsive followers still lack, because sending a snapshot costs more.
+        """
         if self.role is not Role.LEADER:
             return index
         since = self._now - self.config.election_timeout[1]
@@ -174,13 +177,13 @@ class Leading(Member):
         return max(min([index, *lacking]), index - self.config.snapshot_every)
 
     def _send_snapshot(self, peer: str, progress: Progress) -> None:
-        """The next part; in a heartbeat round, the last one again."""
+        """Send the first snapshot chunk that the follower has not acknowledged."""
         transfer = progress.transfer
         if transfer is None:
             snapshot = self.snapshot
             assert snapshot is not None, "the log was compacted"
-            on_their_way = (other.transfer for other in self._targets.values() if other.transfer is not None)
-            data = next((other.data for other in on_their_way if other.index == snapshot.index), None)
+            in_flight = (other.transfer for other in self._targets.values() if other.transfer is not None)
+            data = next((other.data for other in in_flight if other.index == snapshot.index), None)
             transfer = progress.transfer = Outgoing(snapshot.index, snapshot.term, data or snapshot.encode())
         index, term, data, offset = transfer.index, transfer.term, transfer.data, transfer.offset
         part = data[offset : offset + self.config.snapshot_chunk]
@@ -201,28 +204,28 @@ class Leading(Member):
     # ---- membership
 
     def own_term_is_committed(self) -> bool:
-        """An entry of the own term is committed.
+        """Return True if an entry of the current term is committed.
 
-        Before that, a leader may not know of a change that an earlier one committed; a second change from the same membership could leave
-        two majorities without a common host.  This is the correction to the thesis that Ongaro published in 2015.
+        Until then, the leader may not know of a membership change that an earlier leader committed.  A second change from the same
+        membership could create two disjoint majorities.  Ongaro published this correction to the thesis in 2015.
         """
         return self.log.term(self.commit) == self.term
 
     def change_is_under_way(self) -> bool:
-        """The membership in force is not committed yet."""
+        """Return True if the current membership is not committed yet."""
         return self.membership.index > self.commit
 
     def may_change_members(self) -> bool:
-        """One change at a time, and none before the leader knows the last."""
+        """Return True if no change is pending and the leader has committed an entry of its term."""
         return self.own_term_is_committed() and not self.change_is_under_way()
 
     def change_members(self, now: float, members: tuple[str, ...]) -> tuple[int, int] | None:
-        """Propose another membership, which differs by one host: (index, term), or None if this host may not, or does not lead."""
+        """Propose a membership that differs by one host.  Return (index, term), or None if this host cannot make the change now."""
         self._now = now
         return self.propose(now, Members(members)) if self.role is Role.LEADER and self.may_change_members() else None
 
     def welcome(self, now: float, name: str) -> None:
-        """Bring the log to a host that is to be added."""
+        """Start replicating the log to a host that is about to be added."""
         self._now = now
         if self.role is Role.LEADER and name not in self._progress:
             self._joining = name
@@ -230,30 +233,30 @@ class Leading(Member):
             self._round_due = True
 
     def is_joining(self, name: str) -> bool:
-        """The host gets the log and has not been given up."""
+        """Return True if the leader is still replicating to this joining host."""
         return self._joining == name
 
     def has_caught_up(self, name: str) -> bool:
-        """The host has all that is committed."""
+        """Return True if the host has every committed entry."""
         progress = self._targets.get(name)
         return progress is not None and not progress.probing and progress.match >= self.commit
 
     def dismiss(self, name: str) -> None:
-        """Leave a host alone that was to be added."""
+        """End the host's joining state.  Stop replicating to it unless it became a member."""
         if self._joining == name:
             self._joining = None
             if name not in self._progress:
                 self._targets = {peer: progress for peer, progress in self._targets.items() if peer != name}
 
-    def _see_off(self) -> None:
-        """Leave hosts alone that are no members: those that do not answer, and those that were removed and have been told so."""
-        since = self._now - PATIENCE * self.config.election_timeout[1]
+    def _drop_non_members(self) -> None:
+        """Stop replicating to non-members that are unresponsive or have received their committed removal."""
+        since = self._now - GIVE_UP_TIMEOUTS * self.config.election_timeout[1]
         removed = self.membership.index
         for peer, progress in list(self._targets.items()):
             if peer in self._progress:
                 continue
-            told = peer != self._joining and self.commit >= removed and progress.match >= removed
-            if told or progress.heard < since:
+            informed = peer != self._joining and self.commit >= removed and progress.match >= removed
+            if informed or progress.heard < since:
                 del self._targets[peer]
                 if peer == self._joining:
                     self._joining = None
@@ -261,18 +264,18 @@ class Leading(Member):
             self._targets = self._progress
 
     def _resign(self) -> None:
-        """This host was removed, and that is committed: the others hear so, and elect another."""
+        """Step down after this host's removal is committed, sending the commit index first."""
         self._replicate()
         self.become_follower(self.term, None)
 
     # ---- linearizable reads
 
     def may_read(self) -> bool:
-        """Only after an entry of the own term is committed does the leader know what is committed."""
+        """Return True if an entry of the current term is committed.  Until then, the leader's commit index may be stale."""
         return self.log.term(self.commit) == self.term
 
     def start_read(self, request: int) -> None:
-        """The read sees at least what is committed now, once a round that begins after now confirms that we lead."""
+        """Queue a read at the current commit index.  It waits for the next heartbeat round to confirm leadership."""
         if not self.may_read():
             self._early_reads.append(request)
             return
@@ -280,7 +283,7 @@ class Leading(Member):
         self._round_due = True
 
     def confirmed_round(self) -> int:
-        """The latest round that a majority, with the leader itself, has answered."""
+        """Return the latest heartbeat round that a majority, counting the leader, has acknowledged."""
         rounds = [progress.round for progress in self._progress.values()]
         if self._own:
             rounds.append(self._round)
@@ -293,5 +296,5 @@ class Leading(Member):
             self.confirm_read(self._reads.popleft()[1])
 
     def confirm_read(self, read: Read) -> None:
-        """The read may be answered when its index is applied."""
+        """Release a read, which may be answered once its index is applied."""
         self._confirmed.append(read)

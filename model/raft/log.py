@@ -1,10 +1,10 @@
-"""The replicated log in memory, with a hash chain over it.
+"""The in-memory replicated log and its hash chain.
 
-`chain(i)` is a hash of the entry at i and of chain(i - 1), so it names the whole prefix: two logs agree up to i exactly if their
-chains at i are equal, and an observation of a log costs a few bytes per entry.
+`chain(i)` hashes entry i together with `chain(i - 1)`, so it identifies the whole prefix.  Two logs agree up to i if and only if their
+chains at i are equal.  Observing a log therefore costs a few bytes per entry.
 
-A log that was compacted begins behind its **base**, the last entry that a snapshot covers.  Index, term and chain of the base are kept,
-so the chain goes on as if nothing had been cut.
+A compacted log starts after its **base**, the last entry that was discarded.  The base's index, term and chain are kept, so compaction does
+not change later hashes.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Log:
-    """Entries at indices `base` + 1 .. `last`.  Index 0, term 0, is before the first and the same in every log.
+    """The entries at indices `base` + 1 to `last`.  Index 0 has term 0 and precedes the first entry of every log.
 
-    `base`, `last` and `last_term` (0 if there is nothing) are attributes for speed; only the log's own methods change them.
+    `base`, `last` and `last_term` (0 for an empty log) are plain attributes for speed.  Callers must not set them.
     """
 
     __slots__ = ("_chains", "_entries", "base", "last", "last_term")
 
     def __init__(self, entries: Iterable[Entry] = (), base: int = 0, base_term: int = 0, base_chain: str = "") -> None:
-        # Position 0 of both lists stands for the base, so that entry i is at position i - base.
+        # Position 0 of both lists holds the base, so entry i is at position i - base.
         self._entries: list[Entry] = [Entry(base_term)]
         self._chains: list[str] = [base_chain]
         self.base = self.last = base
@@ -39,43 +39,44 @@ class Log:
         self.replace(base + 1, entries)
 
     def entry(self, index: int) -> Entry:
-        """The entry at an index in base + 1 .. last."""
+        """Return the entry at `index`, which must be between `base` + 1 and `last`."""
         return self._entries[index - self.base]
 
     def term(self, index: int) -> int:
-        """The term of the entry at an index in base .. last; 0 elsewhere."""
+        """Return the term at `index`, or 0 if it is not between `base` and `last`."""
         return self._entries[index - self.base].term if self.base <= index <= self.last else 0
 
     def chain(self, index: int) -> str:
-        """The hash of the log up to an index in base .. last: 16 hexadecimal digits, empty at 0."""
+        """Return the hash of the log up to `index` (`base` to `last`) as 16 hexadecimal digits.  It is empty at index 0."""
         return self._chains[index - self.base]
 
     def slice(self, first: int, count: int | None = None) -> tuple[Entry, ...]:
-        """At most `count` entries from index `first`, which is above the base, on."""
+        """Return up to `count` entries from index `first`, which must be above the base."""
         start = first - self.base
         return tuple(self._entries[start : None if count is None else start + count])
 
     def summary(self, first: int) -> tuple[tuple[int, str], ...]:
-        """(term, chain) of every entry from index `first`, which is above the base, on."""
+        """Return the (term, chain) of every entry from index `first`, which must be above the base."""
         start = first - self.base
         terms = (entry.term for entry in self._entries[start:])
         return tuple(zip(terms, self._chains[start:], strict=True))
 
     def matches(self, index: int, term: int) -> bool:
-        """True if there is an entry of this term at this index (0 matches 0).
+        """Return True if the entry at `index` has this term.  Index 0 matches term 0.
 
-        What a snapshot covers is committed, so every leader has it: it matches without being compared.
+        Compacted entries always match, because they are committed and every leader has them.
         """
         if index <= self.base:
             return self.base > 0 or term == 0
         return index <= self.last and self._entries[index - self.base].term == term
 
     def last_not_after(self, index: int, term: int) -> int:
-        """The greatest index up to `index` whose term is at most `term`: where another log, ending so, may still agree.
+        """Return the greatest index up to `index` whose term is at most `term`.
 
-        An answer below the base says that they may agree there, and that this log cannot tell.
+        This is the last index at which a log that ends at (`index`, `term`) can agree with this one.  A result below the base means that
+        the entries to compare were compacted.
 
-        Cost: a bisection, since terms never fall along a log.
+        Cost: a binary search, since terms never decrease along a log.
         """
         if index < self.base:
             return index
@@ -83,10 +84,10 @@ class Log:
         return max(0, self.base + bisect_right(self._entries, term, hi=high, key=_term) - 1)
 
     def replace(self, first: int, entries: Iterable[Entry]) -> None:
-        """From index `first` (base + 1 .. last + 1) on, the log is exactly these entries.
+        """Replace the log from index `first` (`base` + 1 to `last` + 1) on with `entries`.
 
         Raises:
-            TypeError: a command is not a value that msgspec can encode.
+            TypeError: msgspec cannot encode a command.
         """
         assert self.base < first <= self.last + 1, f"a log of entries {self.base + 1} to {self.last} has no index {first}"
         position = first - self.base
@@ -103,7 +104,7 @@ class Log:
             self.last_term = self._entries[-1].term
 
     def compact(self, index: int) -> None:
-        """Forget the entries up to `index` (base .. last), which is the new base."""
+        """Discard the entries up to `index` (`base` to `last`), which becomes the new base."""
         position = index - self.base
         del self._entries[:position]
         del self._chains[:position]

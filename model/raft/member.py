@@ -1,4 +1,4 @@
-"""What every member of a Raft cluster has, whatever its role: term, vote, log, membership, snapshot, and effects in the making."""
+"""The state that a Raft member has in every role: term, vote, log, membership, snapshot and pending effects."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ __all__ = ["Member"]
 
 
 class Member:
-    """The common part of `Raft`; see there.  `peers` is None for a host that waits to be added to a cluster."""
+    """The base class of `Raft` that holds the shared state.  `peers` is None for a host that waits to be added to a cluster."""
 
-    # An object with more than 30 attributes and no slots is slow in CPython, which a heartbeat feels.
+    # In CPython, an object with over 30 attributes is slow without slots.  That would slow down every heartbeat.
     __slots__ = (
         "_cut_off",
         "_delivered",
@@ -69,7 +69,8 @@ class Member:
         self.commit = self._delivered = self.log.base
         self._now = now
         self._random = random
-        # Whom the leader replicates to, and those among them who count for a majority: all, unless one is joining or leaving.
+        # `_targets` are the hosts that the leader replicates to, and `_progress` those that count towards a majority.  They differ only
+        # while a host joins or leaves.
         self._targets: dict[str, Progress] = {}
         self._progress: dict[str, Progress] = {}
         self.membership.replace(self.log.base + 1, saved.entries)
@@ -78,7 +79,7 @@ class Member:
         self._heard_leader = now
         self._arm_election_timer()
         self._incoming = Incoming()
-        # Effects in the making.
+        # Pending effects, collected by `take`.
         self._hard_state = saved.hard_state
         self._first_changed = 0
         self._snapshot_changed = False
@@ -87,15 +88,15 @@ class Member:
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The membership in force, sorted; with this host, if it belongs to it."""
+        """The current members, sorted, including this host if it is one."""
         return tuple(sorted(self.membership.members))
 
     def leave_office(self) -> None:
-        """This host ceases to lead, or to stand for election."""
+        """Reset the state of a leader or candidate that steps down."""
         self._targets = self._progress
 
     def become_follower(self, term: int, leader: str | None) -> None:
-        """Follow in this term.  A vote is forgotten only with its term."""
+        """Become a follower in `term`.  The vote is cleared only if the term increases."""
         if term > self.term:
             self.term = term
             self.vote = None
@@ -109,10 +110,10 @@ class Member:
         self._timeout = self._random.uniform(*self.config.election_timeout)
         self._election_at = self._now + self._timeout
 
-    # ---- the log and the membership in it
+    # ---- log and membership
 
     def write_log(self, first: int, entries: tuple[Entry, ...]) -> None:
-        """From index `first` on, the log is exactly these entries; what was there is gone, except for what a snapshot covers."""
+        """Replace the log from index `first` on with `entries`, skipping any that the snapshot covers."""
         covered = self.snapshot.index if self.snapshot else 0
         if first <= covered:
             first, entries = covered + 1, entries[covered + 1 - first :]
@@ -122,7 +123,7 @@ class Member:
             self.reconfigure()
 
     def reconfigure(self) -> None:
-        """The membership in force has changed: who counts from now on.  A leader goes on sending to one that was removed, for a while."""
+        """Recompute the quorum and the replication targets after a membership change.  A leader keeps removed hosts as targets for now."""
         members, known = self.membership.members, self._targets
         self._own = 1 if self.name in members else 0
         self._quorum = len(members) // 2 + 1
@@ -133,7 +134,7 @@ class Member:
     # ---- snapshots
 
     def compact(self, snapshot: Snapshot) -> None:
-        """The state machine's state after an applied entry replaces the log up to there; it will be persisted, then the log is cut."""
+        """Replace the log up to the snapshot's index with the snapshot.  The next `take` persists it."""
         if snapshot.index <= (self.snapshot.index if self.snapshot else 0):
             return
         self.snapshot = snapshot
@@ -144,16 +145,16 @@ class Member:
         self.membership.compact(base)
 
     def cut_at(self, index: int) -> int:
-        """Up to where the log in memory goes when a snapshot covers it up to `index`."""
+        """Return the index up to which the in-memory log is compacted after a snapshot at `index`."""
         return index
 
     @property
     def is_installing(self) -> bool:
-        """The log begins behind a leader's snapshot, which the state machine has not got yet."""
+        """True if a leader's snapshot has replaced the log but has not been passed to the state machine yet."""
         return self._installed is not None
 
     def install(self, snapshot: Snapshot) -> None:
-        """Begin anew with a leader's snapshot: it replaces the whole log."""
+        """Replace the whole log with a leader's snapshot."""
         self.snapshot = self._installed = snapshot
         self._snapshot_changed = True
         self._first_changed = snapshot.index + 1
@@ -176,7 +177,7 @@ class Member:
         return Persist(hard_state) if hard_state is not None else None
 
     def _take_snapshot(self) -> Persist:
-        """Everything that is to be kept, since the log is written anew."""
+        """Return a `Persist` with the complete state, because a snapshot rewrites the stored log."""
         assert self.snapshot is not None, "it has changed"
         self._snapshot_changed = False
         self._hard_state = HardState(self.term, self.vote)

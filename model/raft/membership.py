@@ -1,11 +1,9 @@
-"""Who belongs to the cluster: a part of the log.
+"""Cluster membership, which is stored in the log.
 
-A change of the membership is an entry like any other, with a `Members` for its command, and it counts from the moment that it is in a
-host's log, committed or not (Ongaro's thesis, 4.1).  An entry that is truncated takes its change with it, so the earlier memberships
-are kept as long as they may come back.
+A membership change is an entry whose command is a `Members`.  It takes effect as soon as it is in a host's log, even if uncommitted
+(Ongaro's thesis, 4.1).  Truncating the entry undoes the change, so earlier memberships are kept until compaction.
 
-One host is added or removed at a time: then every majority of the old membership and every majority of the new one have a host in
-common, and no two leaders can be elected in one term.
+Hosts are added or removed one at a time.  Every old majority then overlaps every new majority, so a term cannot have two leaders.
 """
 
 from __future__ import annotations
@@ -20,21 +18,21 @@ __all__ = ["Members", "Membership", "MembershipError", "changed_members"]
 
 
 class Members(msgspec.Struct, frozen=True, array_like=True, tag="members"):
-    """The command of an entry that changes the membership: all members from here on, sorted."""
+    """The command of a membership change: the sorted names of all new members."""
 
     names: tuple[str, ...]
 
 
 class MembershipError(Exception):
-    """The membership cannot be changed so, or not now; it is as before.  The sentence says why."""
+    """A membership change was refused and had no effect.  The message gives the reason."""
 
 
 def changed_members(members: Sequence[str], add: str | None, remove: str | None) -> tuple[str, ...]:
-    """The members after one was added or removed.
+    """Return the members after adding or removing one host.
 
     Raises:
-        MembershipError: the one is there already, the other is unknown or the last.
-        ValueError: it is not exactly one host that is to be added or removed.
+        MembershipError: `add` is already a member, or `remove` is not a member or is the only one.
+        ValueError: Both or neither of `add` and `remove` are given.
     """
     if (add is None) == (remove is None):
         raise ValueError(f"add={add!r}, remove={remove!r}: name one host, to be added or to be removed; they change one at a time")
@@ -50,7 +48,7 @@ def changed_members(members: Sequence[str], add: str | None, remove: str | None)
 
 
 class Membership:
-    """The memberships in a host's log, in its order.  The last one is in force."""
+    """The memberships in a host's log, oldest first.  The last one is current."""
 
     __slots__ = ("_changes",)
 
@@ -59,20 +57,20 @@ class Membership:
 
     @property
     def index(self) -> int:
-        """Where in the log the membership in force begins."""
+        """The log index at which the current membership starts."""
         return self._changes[-1][0]
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The membership in force."""
+        """The current members."""
         return self._changes[-1][1]
 
     def at(self, index: int) -> tuple[str, ...]:
-        """The membership that the log up to `index` leaves in force."""
+        """Return the membership in effect at log index `index`."""
         return next((members for start, members in reversed(self._changes) if start <= index), self._changes[0][1])
 
     def replace(self, first: int, entries: Sequence[Entry]) -> bool:
-        """The log was replaced from `first` on; True if another membership may be in force now."""
+        """Update after the log was replaced from `first` on.  Return True if the current membership may have changed."""
         changes = self._changes
         before = len(changes)
         while len(changes) > 1 and changes[-1][0] >= first:
@@ -85,6 +83,6 @@ class Membership:
         return found
 
     def compact(self, index: int) -> None:
-        """Forget what was in force before `index`."""
+        """Discard the memberships that were superseded at or before `index`."""
         while len(self._changes) > 1 and self._changes[1][0] <= index:
             del self._changes[0]

@@ -1,7 +1,6 @@
-"""What the members of a Raft cluster say to each other, and the entry of the log.
+"""Raft messages and the log entry.
 
-All are frozen, hashable, and encode as arrays.  The sender is not in the message: the network tells.  A heartbeat is an `Append`
-without entries.
+All are frozen and hashable, and encode as arrays.  The transport supplies the sender's name.  A heartbeat is an `Append` without entries.
 """
 
 from __future__ import annotations
@@ -25,22 +24,22 @@ __all__ = [
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """One entry of the log.  The command belongs to the state machine; None is the no-op that begins each leader's term."""
+    """A log entry.  The command is opaque to Raft.  None is the no-op that starts each leader's term."""
 
     term: int
     command: Value = None
 
 
 class RaftMessage(msgspec.Struct, frozen=True, array_like=True):
-    """Base of the messages, so that the owner of a receive loop knows them: `isinstance(body, RaftMessage)`."""
+    """Base class of all messages.  A receive loop can recognize them with `isinstance(body, RaftMessage)`."""
 
     term: int
 
 
 class Append(RaftMessage, frozen=True, array_like=True):
-    """From the leader of `term`: entries that follow (`previous`, `previous_term`), and how far the log is committed.
+    """The leader's AppendEntries request: the entries after (`previous`, `previous_term`) and the commit index.
 
-    `round` numbers the leader's heartbeat rounds; the answer repeats it, which is what confirms reads.
+    `round` numbers the leader's heartbeat rounds.  The reply echoes it, which lets the leader confirm reads.
     """
 
     previous: int
@@ -51,10 +50,10 @@ class Append(RaftMessage, frozen=True, array_like=True):
 
 
 class AppendReply(RaftMessage, frozen=True, array_like=True):
-    """Answer to an `Append`.
+    """The reply to an `Append`.
 
-    Accepted: the log agrees with the leader's up to `index`.  Rejected: `index` repeats `previous`, where it does not; (`hint`,
-    `hint_term`) is the last place where it still may.
+    If accepted, the follower's log matches the leader's up to `index`.  If rejected, `index` echoes `previous`, and (`hint`, `hint_term`)
+    is the last entry that may still match.
     """
 
     accepted: bool
@@ -65,14 +64,14 @@ class AppendReply(RaftMessage, frozen=True, array_like=True):
 
 
 class Forgotten(RaftMessage, frozen=True, array_like=True):
-    """From the leader of `term`, to a follower that does not have what it had acknowledged: the entry at (`index`, `entry_term`)."""
+    """The leader's notice to a follower that it has lost the entry (`index`, `entry_term`), which it had acknowledged."""
 
     index: int
     entry_term: int
 
 
 class VoteRequest(RaftMessage, frozen=True, array_like=True):
-    """A candidate of `term`, whose log ends at (`last`, `last_term`), asks for a vote; with `pre`, whether it would get one."""
+    """A request for a vote, or a pre-vote if `pre`, from a candidate whose log ends at (`last`, `last_term`)."""
 
     last: int
     last_term: int
@@ -80,22 +79,22 @@ class VoteRequest(RaftMessage, frozen=True, array_like=True):
 
 
 class CandidateRequest(VoteRequest, frozen=True, array_like=True):
-    """A `VoteRequest` of a host whose membership comes from the log: with it, since the voter may not know the candidate yet."""
+    """A `VoteRequest` that includes the candidate's logged membership, because the voter may not know the candidate yet."""
 
     members: tuple[str, ...] = ()
 
 
 class VoteReply(RaftMessage, frozen=True, array_like=True):
-    """Answer to a `VoteRequest`.  A granted pre-vote repeats the term that was asked for; others carry the voter's own."""
+    """The reply to a `VoteRequest`.  A granted pre-vote echoes the requested term.  Other replies carry the voter's term."""
 
     granted: bool
     pre: bool = False
 
 
 class InstallSnapshot(RaftMessage, frozen=True, array_like=True):
-    """From the leader of `term`, to a follower that needs what was compacted: a part of the snapshot up to (`index`, `last_term`).
+    """One chunk of the snapshot up to (`index`, `last_term`), for a follower that needs compacted entries.
 
-    `data` is what stands at `offset` of its `size` bytes.  The answer to the last part is an `AppendReply`.
+    `data` starts at `offset` in a snapshot of `size` bytes.  The follower answers the last chunk with an `AppendReply`.
     """
 
     index: int
@@ -107,7 +106,7 @@ class InstallSnapshot(RaftMessage, frozen=True, array_like=True):
 
 
 class SnapshotReply(RaftMessage, frozen=True, array_like=True):
-    """Answer to an `InstallSnapshot` that was not the last: `received` bytes of the snapshot up to `index` have come, without a gap."""
+    """The reply to a non-final `InstallSnapshot`: the follower has the first `received` bytes of the snapshot up to `index`."""
 
     index: int
     round: int

@@ -1,9 +1,6 @@
-"""A Raft member as a program on a host: the core, its storage and a state machine, driven by trio.
+"""A trio driver that runs a Raft core, its storage and a state machine on a host.
 
-The owner of the host's receive loop hands messages in; a timer task ticks.  Whoever steps the core while nobody performs its
-effects performs them until there are none; whoever comes in between only steps, and its effects join the next batch.  So effects
-are performed one batch after the other, entries that come during an fsync share the next one, and an idle heartbeat costs no
-task switch beyond the receive loop's own:
+The host's receive loop passes messages to `handle`, and `run` fires the timers::
 
     node = RaftNode(host, machine)
     await node.recover()
@@ -14,17 +11,24 @@ task switch beyond the receive loop's own:
             if not await node.handle(message):
                 nursery.start_soon(serve, message)      # which may await node.propose(...)
 
-`propose`, `read_barrier`, `change_members` and `take_snapshot` wait for the receive loop, so they belong into other tasks.  Cancelling
-these is safe, cancelling `handle` or `run` means the end of the node.
+Only one task performs effects at a time, and it continues until none are left.  Other tasks just step the core, and their effects join the
+next batch.  So entries that arrive during an fsync share the next fsync, and an idle heartbeat costs no extra task switch.
 
-What the world is told: `phase` (recovery, election, commit, idle) as soon as it changes; `role`, `term`, `leader` when they have
-changed and `log=(first, ((term, chain), ...))` when the log from index `first` on has, both once that is durable; `vote=(term, name)`
-when it has voted, and when it begins again; `commit=index`; `applied=(index, chain)`, once for a batch.  A snapshot is told when it is
-durable, taken or received: `snapshot=(index, term, chain)`, with the log behind it.  `members` are told when a change is applied.  An
-idle heartbeat tells nothing.
+Call `propose`, `read_barrier`, `change_members` and `take_snapshot` from other tasks, because they wait for the receive loop.  They are
+safe to cancel.  Cancelling `handle` or `run` leaves the node unusable.
 
-Kill points, in the order of a batch: raft-before-persist, raft-after-persist (nothing sent yet), raft-after-commit (the commit is
-told, but to no other host), raft-before-apply (once for each entry).
+The node reports these values through `host.observe`.  An idle heartbeat reports nothing.
+
+- `phase` (recovery, election, commit or idle), as soon as it changes.
+- `role`, `term` and `leader`, once a change is durable.
+- `log=(first, ((term, chain), ...))`, once a change of the log from index `first` on is durable.
+- `vote=(term, name)`, after voting and after a restart.
+- `commit=index` and `applied=(index, chain)`, once per batch.
+- `snapshot=(index, term, chain)` and the log after it, once a taken or received snapshot is durable.
+- `members`, when a membership change is applied.
+
+The kill points of a batch are, in order: raft-before-persist, raft-after-persist (nothing is sent yet), raft-after-commit (the commit is
+observed but not sent), raft-after-send, raft-before-restore and raft-before-apply (once per entry).
 """
 
 from __future__ import annotations
@@ -54,31 +58,37 @@ __all__ = [
 
 
 class RaftNode(Performer):
-    """One member on one host.  `members` are the names of the others, by default all peers of the host, until the log names the members.
+    """One Raft member running on one host.
 
-    With `joining`, a host whose disk is empty belongs to no cluster and waits until a leader adds it.
+    A subclass can replace `core_class` or `session_class`.
 
-    The classes of the core, the storage and the session table are attributes, so that a variant replaces one in a subclass.
+    Args:
+        host: The host to run on.
+        machine: The state machine that committed commands are applied to.
+        storage: Durable storage.  The default is a `RaftStorage` on the host's disk.
+        members: The other members, used until the log lists them.  The default is the host's peers.
+        config: Raft parameters.
+        joining: If True and the disk is empty, wait until a leader adds this host.
     """
 
     @property
     def members(self) -> tuple[str, ...]:
-        """The members of the cluster as this host's log has them, sorted; the own name is missing if it was removed, or not yet added."""
+        """The sorted members according to this host's log.  Excludes this host if it was removed or is not added yet."""
         return self.core.members
 
     @property
     def has_quorum(self) -> bool:
-        """False as soon as this host knows that it cannot reach a majority, and until it can again."""
+        """False while this host knows that it cannot reach a majority."""
         return self.core.reaches_majority(trio.current_time())
 
-    # ---- what the owner calls
+    # ---- public interface
 
     async def recover(self) -> None:
-        """Begin, or begin again, with what the disk kept.
+        """Load the saved state from disk.  Call this first, on every start.
 
         Raises:
-            WalCorruptionError: the log or the snapshot on disk cannot be believed.
-            TypeError: there is a snapshot, and the state machine cannot be restored from one.
+            WalCorruptionError: The log or the snapshot is corrupt.
+            TypeError: There is a snapshot, but the state machine does not support snapshots.
         """
         self.host.observe(phase="recovery")
         saved = await self.storage.recover()
@@ -94,7 +104,7 @@ class RaftNode(Performer):
         self.tell_state(core.role, core.term, core.leader)
 
     async def run(self) -> None:
-        """The timer task; runs until cancelled, or until the disk fails."""
+        """Fire election and heartbeat timers until cancelled or until the disk fails."""
         core = self.core
         while True:
             now = trio.current_time()
@@ -106,7 +116,7 @@ class RaftNode(Performer):
                 await trio.sleep_forever()
 
     async def handle(self, message: Message) -> bool:
-        """Take a message if it is Raft's; False if it is not."""
+        """Process a Raft message and return True.  Return False for any other message."""
         body = message.body
         if not isinstance(body, RaftMessage):
             return False
@@ -120,15 +130,15 @@ class RaftNode(Performer):
         return True
 
     async def propose(self, command: Value) -> Applied:
-        """Have a command replicated and applied: its index, and the state machine's result.  A `Request` takes effect once.
+        """Replicate and apply a command, and return its index and result.  A repeated `Request` takes effect once.
 
         Raises:
-            NotLeaderError: certainly nothing happened.
-            LeadershipLostError: nobody knows yet.
+            NotLeaderError: This host is not the leader.  The command had no effect.
+            LeadershipLostError: This host lost leadership.  The command may still be committed.
         """
-        return await self._outcome(self._core.propose(trio.current_time(), command) if self._core else None)
+        return await self._wait_applied(self._core.propose(trio.current_time(), command) if self._core else None)
 
-    async def _outcome(self, place: tuple[int, int] | None) -> Applied:
+    async def _wait_applied(self, place: tuple[int, int] | None) -> Applied:
         """Wait until the entry at this (index, term) is applied."""
         if place is None:
             raise self._not_leader()
@@ -140,40 +150,39 @@ class RaftNode(Performer):
             self._proposals.pop(place, None)
 
     async def change_members(self, *, add: str | None = None, remove: str | None = None) -> Applied:
-        """Add one host to the cluster, or remove one; the result is the new membership.
+        """Add or remove one host.  The result of the returned `Applied` is the new membership.
 
-        A host that is added gets the log first, which may take a while, and counts from then on.  A leader that removes itself leads until
-        the change is committed.
+        A new host first catches up with the log, which may take a while.  A leader that removes itself leads until the change is committed.
 
         Raises:
-            NotLeaderError: certainly nothing happened.
-            LeadershipLostError: nobody knows yet.
-            MembershipError: nothing happened: another change is under way, the host is there already or unknown, or it does not answer.
+            NotLeaderError: This host is not the leader.  Nothing changed.
+            LeadershipLostError: This host lost leadership.  The change may still be committed.
+            MembershipError: Another change is in progress, or the host is already a member, unknown or unresponsive.  Nothing changed.
         """
-        core = self._leading()
+        core = self._require_leader()
         changed_members(core.members, add, remove)
         if self._changing or core.change_is_under_way():
             raise MembershipError("another change of the membership is under way; try again when it is done")
         self._changing = True
         try:
             if add is not None:
-                await self._bring_up(add)
+                await self._catch_up(add)
             while not core.may_change_members():
                 await trio.sleep(self._config.heartbeat)
-                self._leading()
-            # While this task waited, an earlier leader's change may have come to light.
+                self._require_leader()
+            # An earlier leader's change may have taken effect during the wait.
             members = changed_members(core.members, add, remove)
-            return await self._outcome(core.change_members(trio.current_time(), members))
+            return await self._wait_applied(core.change_members(trio.current_time(), members))
         finally:
             self._changing = False
             if add is not None:
                 core.dismiss(add)
 
     async def take_snapshot(self) -> Snapshot:
-        """Take a snapshot now; it is durable, and the log is cut.  If nothing was applied since the last one, that one.
+        """Take a durable snapshot, compact the log and return the snapshot.  Reuse the last one if nothing was applied since.
 
         Raises:
-            TypeError: the state machine has no snapshots.
+            TypeError: The state machine does not support snapshots.
         """
         self._snapshotting()
         waiter = Waiter(0)
@@ -185,10 +194,10 @@ class RaftNode(Performer):
         return snapshot
 
     async def read_barrier(self) -> int:
-        """Wait until the local state is fit for a linearizable read; the index up to which the log was applied by then.
+        """Wait until a read of the local state is linearizable.  Return the last applied index.
 
         Raises:
-            NotLeaderError: this host does not lead, or ceased to.
+            NotLeaderError: This host is not the leader, or stepped down during the wait.
         """
         self._next_read += 1
         number = self._next_read
@@ -202,26 +211,26 @@ class RaftNode(Performer):
             self._reads.pop(number, None)
         return self.applied
 
-    # ---- tasks that wait
+    # ---- helpers for waiting tasks
 
     def _wake(self) -> None:
-        """Have the timer task perform what was just stepped, unless somebody is at it."""
+        """Wake the timer task to perform pending effects, unless another task is already performing them."""
         if not self._performing:
             self._timer.cancel()
 
-    def _leading(self) -> Raft:
-        """The core, if it leads."""
+    def _require_leader(self) -> Raft:
+        """Return the core, or raise `NotLeaderError` if this host is not the leader."""
         if self._core is None or self._core.role is not Role.LEADER:
             raise self._not_leader()
         return self._core
 
-    async def _bring_up(self, name: str) -> None:
-        """Bring the log to a host that is to be added."""
-        core = self._leading()
+    async def _catch_up(self, name: str) -> None:
+        """Replicate the log to a joining host and wait until it has caught up."""
+        core = self._require_leader()
         core.welcome(trio.current_time(), name)
         self._wake()
         while not core.has_caught_up(name):
             await trio.sleep(self._config.heartbeat)
-            self._leading()
+            self._require_leader()
             if not core.is_joining(name):
                 raise MembershipError(f"{name} does not answer, so it was not added; see that it runs, then try again")

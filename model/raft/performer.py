@@ -1,6 +1,6 @@
-"""How a Raft member does what its core asks for: batch after batch, in the order that makes Raft safe.
+"""Execution of the Raft core's effects, one batch at a time and in the order that safety requires.
 
-This is the inner half of `RaftNode`; what its owner calls, and what it is for, is in `node`.
+This is the base class of `RaftNode`.  The public interface is in `node`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _STATE = ("role", "term", "leader")
 
 
 class Performer:
-    """Performs effects and tells the world of them; see `RaftNode` for the arguments."""
+    """Performs effects and reports state through `host.observe`.  See `RaftNode` for the arguments."""
 
     core_class: type[Raft] = Raft
     session_class: type[SessionTable] = SessionTable
@@ -49,37 +49,37 @@ class Performer:
         self.storage = storage or RaftStorage(host.disk)
         self.sessions = self.session_class()
         self.applied = 0
-        """The index of the last entry that the state machine has taken."""
+        """The index of the last entry applied to the state machine."""
         self.peers = None if joining else host.peers if members is None else members
-        """The other members of the cluster as long as the log names none; None: this host waits to be added to one."""
+        """The other members until the log lists them, or None if this host waits to be added to a cluster."""
         self._config = config or Config()
         self._core: Raft | None = None
         self._performing = False
         self._timer = trio.CancelScope()
         self._wake_at = 0.0
-        # A follower's timer is put off when it is about to run out, not at every heartbeat: that would cost more than it saves.
+        # Moving a follower's timer at every heartbeat is slow, so it is moved only when it is about to expire.
         self._slack = self._config.election_timeout[0] / 2
         self._proposals: dict[tuple[int, int], Waiter] = {}
         self._reads: dict[int, Waiter] = {}
         self._next_read = 0
         self._snapshots: list[Waiter] = []
         self._changing = False
-        # The index from which on the next snapshot is due.
+        # The applied index at which the next snapshot is due.
         self._snapshot_at: float = inf
-        self._told: tuple[str, int, str | None] = ("", -1, "")
-        self._told_vote: tuple[int, str | None] = (0, None)
-        self._told_phase = "recovery"
+        self._reported_state: tuple[str, int, str | None] = ("", -1, "")
+        self._reported_vote: tuple[int, str | None] = (0, None)
+        self._reported_phase = "recovery"
 
     @property
     def core(self) -> Raft:
-        """The core, to be looked at.  Exists after `recover`."""
+        """The Raft core, for inspection only.  Available after `recover`."""
         assert self._core is not None, "recover() comes first"
         return self._core
 
     # ---- performing effects
 
     async def _drain(self) -> None:
-        """Perform batches of effects until there are none, unless another task is at it and will take ours as well."""
+        """Perform batches of effects until none are left.  Return at once if another task is already doing so."""
         if self._performing:
             return
         core = self.core
@@ -100,11 +100,11 @@ class Performer:
             self._fail_waiters()
 
     async def perform(self, effects: Effects) -> None:
-        """One batch, in the order that makes Raft safe: nothing is said or done before it is durable."""
+        """Perform one batch.  Nothing is sent or applied before the batch is durable."""
         if effects.persist is not None:
             await self.persist(effects.persist)
             self.tell_state(effects.role, effects.term, effects.leader)
-            # The world knows the role by now, so that "the leader, after it has persisted" can be its first entry, too.
+            # Report the role first, so that a fault aimed at the leader can hit the leader's first entry.
             await self.host.killpoint("raft-after-persist")
         if effects.committed:
             self.host.observe(commit=effects.committed[-1].index)
@@ -121,7 +121,7 @@ class Performer:
             self.confirm_reads(effects)
 
     async def persist(self, persist: Persist) -> None:
-        """Make it durable, then tell the world of the log."""
+        """Save `persist` durably, then report the vote, snapshot and log that changed."""
         self.tell_phase()
         await self.host.killpoint("raft-before-persist")
         await self.storage.save(persist)
@@ -129,7 +129,7 @@ class Performer:
             self.tell_vote(persist.hard_state)
         if persist.snapshot is not None:
             self.tell_snapshot(persist.snapshot, persist.summary)
-            self._snapshot_is_durable(persist.snapshot)
+            self._finish_snapshot(persist.snapshot)
         elif persist.first:
             self.host.observe(log=(persist.first, persist.summary))
 
@@ -140,7 +140,7 @@ class Performer:
             send(to, message)
 
     async def apply(self, effects: Effects) -> None:
-        """Give committed entries to the state machine, and their results to those who wait."""
+        """Apply the committed entries and pass each result to the task that proposed it."""
         for committed in effects.committed:
             await self.host.killpoint("raft-before-apply")
             result = await self.apply_entry(committed.index, committed.entry)
@@ -151,7 +151,7 @@ class Performer:
         self.host.observe(applied=(committed.index, committed.chain))
 
     async def apply_entry(self, index: int, entry: Entry) -> Value:
-        """The result of one entry; a repetition of a client's request is answered from the session table."""
+        """Apply one entry and return its result.  A repeated client request is answered from the session table."""
         command = entry.command
         if command is None:
             return None
@@ -167,7 +167,7 @@ class Performer:
         return result
 
     def confirm_reads(self, effects: Effects) -> None:
-        """Let reads go on.  What was committed when they began is in this batch at the latest, and applied by now."""
+        """Wake the confirmed reads.  Their read indices have been applied by now."""
         for read in effects.reads:
             waiter = self._reads.pop(read.request, None)
             if waiter is not None:
@@ -176,23 +176,23 @@ class Performer:
     # ---- snapshots
 
     def make_snapshot(self) -> Snapshot:
-        """What the log up to the last applied entry leads to: the state machine, the session table and the membership."""
+        """Return a snapshot of the state machine, the session table and the membership at the last applied entry."""
         log, index = self.core.log, self.applied
         members = tuple(sorted(self.core.membership.at(index)))
         return Snapshot(index, log.term(index), log.chain(index), members, self.sessions.rows(), self._snapshotting().snapshot())
 
     def compact(self) -> None:
-        """Take a snapshot; the next batch makes it durable and cuts the log.  If that batch brings a leader's snapshot, wait for it."""
+        """Take a snapshot, which the next batch persists.  Do nothing while a leader's snapshot is being installed."""
         if self.core.is_installing:
             return
-        if self.applied > self._covered():
+        if self.applied > self._snapshot_index():
             self.core.compact(self.make_snapshot())
             self._plan_snapshot()
         else:
-            self._snapshot_is_durable(self.core.snapshot or self.make_snapshot())  # the beginning needs no file
+            self._finish_snapshot(self.core.snapshot or self.make_snapshot())  # the initial state needs no file
 
     async def restore(self, snapshot: Snapshot) -> None:
-        """Begin anew with the state of a snapshot, which is durable."""
+        """Reset the state machine and the session table to a durable snapshot."""
         await self._snapshotting().restore(snapshot.index, snapshot.data)
         self.sessions = self.session_class()
         self.sessions.restore(snapshot.sessions)
@@ -208,52 +208,52 @@ class Performer:
     def _plan_snapshot(self) -> None:
         """Set when the next snapshot is due."""
         every = self._config.snapshot_every
-        self._snapshot_at = self._covered() + every if every and isinstance(self.machine, Snapshotting) else inf
+        self._snapshot_at = self._snapshot_index() + every if every and isinstance(self.machine, Snapshotting) else inf
 
-    def _covered(self) -> int:
-        """The index up to which there is a snapshot."""
+    def _snapshot_index(self) -> int:
+        """Return the last index that the snapshot covers, or 0 if there is no snapshot."""
         snapshot = self.core.snapshot
         return 0 if snapshot is None else snapshot.index
 
-    def _snapshot_is_durable(self, snapshot: Snapshot) -> None:
+    def _finish_snapshot(self, snapshot: Snapshot) -> None:
         self._plan_snapshot()
         waiters, self._snapshots = self._snapshots, []
         for waiter in waiters:
             waiter.finish(snapshot)
 
-    # ---- what the world is told
+    # ---- observations
 
     def tell_snapshot(self, snapshot: Snapshot, behind: tuple[tuple[int, str], ...]) -> None:
-        """Tell the world that a snapshot stands for the log up to its index, and what follows it."""
+        """Report a snapshot and the log entries after it."""
         self.host.observe(snapshot=(snapshot.index, snapshot.term, snapshot.chain), log=(snapshot.index + 1, behind))
 
     def tell_phase(self) -> None:
-        """Tell the world what this host is at, if it is something else than before."""
+        """Report the current phase if it changed."""
         core = self.core
         phase = "election" if core.leader is None else "commit" if self.applied < core.log.last else "idle"
-        if phase != self._told_phase:
-            self._told_phase = phase
+        if phase != self._reported_phase:
+            self._reported_phase = phase
             self.host.observe(phase=phase)
 
     def tell_state(self, role: Role, term: int, leader: str | None) -> None:
-        """Tell the world what has changed of role, term and leader, all of it durable."""
+        """Report any of the role, term and leader that changed.  They must already be durable."""
         state = (role.value, term, leader)
-        if state != self._told:
-            changed = {name: new for name, new, old in zip(_STATE, state, self._told, strict=True) if new != old}
-            self._told = state
+        if state != self._reported_state:
+            changed = {name: new for name, new, old in zip(_STATE, state, self._reported_state, strict=True) if new != old}
+            self._reported_state = state
             self.host.observe(**changed)
 
     def tell_vote(self, state: HardState) -> None:
-        """Tell the world whom this host has voted for in a term, unless that is known."""
+        """Report this host's term and vote if they changed."""
         vote = state.term, state.vote
-        if vote != self._told_vote:
-            self._told_vote = vote
+        if vote != self._reported_vote:
+            self._reported_vote = vote
             self.host.observe(vote=vote)
 
-    # ---- tasks that wait
+    # ---- helpers for waiting tasks
 
     def _fail_waiters(self) -> None:
-        """Whoever asked in a term that this host does not lead any more gets an error."""
+        """Fail the proposals and reads from terms that this host no longer leads."""
         core = self.core
         leading = core.term if core.role is Role.LEADER else 0
         for (index, term), waiter in self._proposals.items():

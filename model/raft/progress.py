@@ -1,8 +1,7 @@
-"""What a leader knows of one follower's log (etcd's `Progress`).
+"""The leader's view of one follower's log, like etcd's `Progress`.
 
-While **replicating**, entries are sent ahead of their answers.  After a rejection the leader is **probing**: it sends one message
-at a time from where the logs may agree, until one is accepted.  A follower that needs what was compacted is being probed, too, with
-parts of a snapshot.
+While **replicating**, the leader sends entries without waiting for replies.  After a rejection it is **probing**: it sends one message at a
+time until the follower accepts one.  A follower that needs compacted entries is probed with snapshot chunks.
 """
 
 from __future__ import annotations
@@ -13,10 +12,15 @@ __all__ = ["Progress"]
 
 
 class Progress:
-    """`match`: known to be in the follower's log.  `next`: what to send next.  `round`, `heard`: its latest answer.
+    """The replication state of one follower.
 
-    `learned` is the leader's round in which it learned `match`: whatever it sent later found that much in the follower's log.  `transfer`
-    is the snapshot that is on its way to it, if one is.
+    Attributes:
+        match: The highest index known to be in the follower's log.
+        next: The next index to send.
+        round: The latest heartbeat round that the follower answered.
+        heard: The time of its latest reply.
+        learned: The round in which the leader learned `match`.  Any later message must find those entries in the follower's log.
+        transfer: The snapshot being sent, if any.
     """
 
     __slots__ = ("heard", "learned", "match", "next", "probing", "round", "transfer")
@@ -31,9 +35,9 @@ class Progress:
         self.transfer: Outgoing | None = None
 
     def accept(self, index: int, round: int = 0) -> bool:  # noqa: A002  # the field's name
-        """The follower's log agrees up to `index`, as the leader learns in its `round`; True if that is news.
+        """Record that the follower's log matches up to `index`, as learned in `round`.  Return True if `match` increased.
 
-        Answers may come late and out of order.
+        Replies may arrive late or out of order.
         """
         news = index > self.match
         if news:
@@ -49,19 +53,19 @@ class Progress:
         return news
 
     def reject(self, previous: int, hint: int) -> bool:
-        """The follower has not what precedes `previous`; True if that is news and not an answer that was overtaken."""
+        """Record that the follower's log does not match at `previous`.  Return False if the rejection is stale."""
         if not self.probing:
             if previous <= self.match:
                 return False
             self.probing = True
             self.next = self.match + 1
             return True
-        # Below `match` it cannot go: a follower that lost what it had acknowledged is told so, and has to be replaced.
+        # Never probe below `match`.  A follower that lost acknowledged entries gets `Forgotten` and must be replaced.
         if previous != self.next - 1 or previous <= self.match:
             return False
         self.next = max(self.match + 1, min(previous, hint + 1))
         return True
 
     def has_forgotten(self, previous: int, round: int) -> bool:  # noqa: A002
-        """True if a rejection at `previous`, of a message of that round, says that the follower lost what it had acknowledged."""
+        """Return True if rejecting `previous` in this round proves that the follower lost acknowledged entries."""
         return previous <= self.match and round > self.learned

@@ -1,4 +1,4 @@
-"""What a member of a Raft cluster is at the moment."""
+"""The roles of a Raft member."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ __all__ = ["Role"]
 
 
 class Role(StrEnum):
-    """A pre-candidate asks whether it would be elected, without a new term; only a candidate stands for election."""
+    """A member's role.  A pre-candidate checks whether it could win an election, without incrementing its term."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"

@@ -1,11 +1,10 @@
-"""Client sessions: a command that is retried takes effect once.
+"""Client sessions, which make a retried command take effect once.
 
-A client numbers its requests and repeats one under the same number until it has an answer.  Any leader may append the repetition
-to the log again; the state machine, on every host alike, applies the first occurrence and answers the others with its result
-(Ongaro's thesis, 6.3).  The table is part of the state machine's state: it is rebuilt by applying the log, and stands in each snapshot.
+A client numbers its requests and retries with the same number until it gets an answer.  A retry may be logged again.  Every host applies
+the first occurrence and answers later ones with its result (Ongaro's thesis, 6.3).  The session table is replicated state: it is rebuilt
+from the log and included in snapshots.
 
-Cost: one table entry per request for as long as the host lives.  Results of old requests are kept, so that repetitions may
-come in any order and clients need not say which answers they have seen.
+Cost: one table entry per request, kept forever.  Retries can therefore arrive in any order, and clients need not acknowledge answers.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ __all__ = ["Request", "SessionTable"]
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True):
-    """A command with its session: the client's name, and the client's number for it, the same in each repetition."""
+    """A command with the client's name and request number, which stay the same on a retry."""
 
     client: str
     number: int
@@ -28,27 +27,27 @@ class Request(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SessionTable:
-    """Results by (client, number)."""
+    """The results of applied requests, by (client, number)."""
 
     def __init__(self) -> None:
         self._results: dict[tuple[str, int], Value] = {}
 
     def seen(self, request: Request) -> bool:
-        """True if the request has taken effect."""
+        """Return True if the request was already applied."""
         return (request.client, request.number) in self._results
 
     def result(self, request: Request) -> Value:
-        """What a request that was seen was answered."""
+        """Return the result of a request that was already applied."""
         return self._results[request.client, request.number]
 
     def remember(self, request: Request, result: Value) -> None:
-        """The request has taken effect, with this result."""
+        """Record the result of an applied request."""
         self._results[request.client, request.number] = result
 
     def rows(self) -> tuple[tuple[str, int, Value], ...]:
-        """(client, number, result) of every request, in the order in which they took effect: what a snapshot keeps of the table."""
+        """Return the (client, number, result) of every request in the order applied, for a snapshot."""
         return tuple((client, number, result) for (client, number), result in self._results.items())
 
     def restore(self, rows: Iterable[tuple[str, int, Value]]) -> None:
-        """Begin again with the table of a snapshot."""
+        """Replace the table with the rows of a snapshot."""
         self._results = {(client, number): result for client, number, result in rows}

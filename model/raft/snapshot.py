@@ -1,12 +1,12 @@
-"""A snapshot: the state that the log up to some entry leads to, in place of that part of the log.
+"""Snapshots, which replace a prefix of the log with the state that it produces.
 
-Its bytes are the same on disk, on the network and in a backup:
+The encoding is the same on disk, on the network and in a backup::
 
     magic and version   4 bytes   b"KSN" and 1
     checksum            4 bytes   CRC-32 of the rest, little endian
     content             msgpack array of the fields
 
-The session table is part of it.  Without it, a request that is repeated after a compaction would take effect again.
+A snapshot includes the session table.  Otherwise a request retried after compaction would take effect twice.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _CHECKSUM = struct.Struct("<I")
 _BODY = len(MARK) + 1 + _CHECKSUM.size
 
 SessionRow: TypeAlias = tuple[str, int, Value]
-"""A client's name, the number of its request, and what it was answered."""
+"""A client's name, a request number and the request's result."""
 
 
 class _Content(msgspec.Struct, frozen=True, array_like=True):
@@ -41,10 +41,13 @@ class _Content(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Snapshot(msgspec.Struct, frozen=True):
-    """The state after the entry at `index`, which is of `term`; `chain` is the hash of the log up to it.
+    """The replicated state after the entry at (`index`, `term`).
 
-    `members` is the membership at that point, `sessions` the results of clients' requests in the order in which they took effect (plain
-    values only), `data` what the state machine made of itself.
+    Attributes:
+        chain: The hash of the log up to that entry.
+        members: The membership at that entry.
+        sessions: The results of client requests in the order applied.  They must be plain values.
+        data: The state machine's own serialized state.
     """
 
     index: int
@@ -55,10 +58,10 @@ class Snapshot(msgspec.Struct, frozen=True):
     data: bytes
 
     def encode(self) -> bytes:
-        """Its bytes; equal snapshots have equal bytes.
+        """Encode the snapshot.  Equal snapshots give equal bytes.
 
         Raises:
-            TypeError: a client's request was answered with something that msgspec cannot encode.
+            TypeError: msgspec cannot encode the result of a client request.
         """
         sessions = encode_value(self.sessions)
         body = encode_value(_Content(self.index, self.term, self.chain, self.members, sessions, self.data))
@@ -66,10 +69,10 @@ class Snapshot(msgspec.Struct, frozen=True):
 
     @classmethod
     def decode(cls, data: bytes) -> Snapshot:
-        """The snapshot whose bytes these are.
+        """Decode the output of `encode`.
 
         Raises:
-            ValueError: they are damaged, of a newer version, or something else.  The sentence says which.
+            ValueError: `data` is damaged, has a newer version or is not a snapshot.
         """
         if not data.startswith(MARK) or len(data) < _BODY:
             raise ValueError(f"these {len(data)} bytes are no snapshot: they do not begin as one does")

@@ -1,4 +1,4 @@
-"""What a replicated log drives: the owner's state machine."""
+"""The protocols that an application's state machine implements."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ __all__ = ["Snapshotting", "StateMachine"]
 
 
 class StateMachine(Protocol):
-    """What the log drives.  Deterministic: the same commands in the same order give the same state and results on each host."""
+    """A replicated state machine.  The same commands in the same order must give the same state and results on every host."""
 
     async def apply(self, index: int, command: Value) -> Value:
-        """Take the committed command at this index; its result is what `propose` returns."""
+        """Apply the committed command at `index` and return its result, which `propose` passes to its caller."""
         ...
 
 
 @runtime_checkable
 class Snapshotting(StateMachine, Protocol):
-    """A state machine that can be saved and restored as a whole.  Without this, the log is never compacted."""
+    """A state machine that can be saved and restored.  The log is compacted only if the machine implements this."""
 
     def snapshot(self) -> bytes:
-        """The state after the last applied entry.  The same state gives the same bytes on each host."""
+        """Serialize the state after the last applied entry.  Equal states must give equal bytes on every host."""
         ...
 
     async def restore(self, index: int, data: bytes) -> None:
-        """Replace the state by that of a snapshot, taken after the entry at `index`."""
+        """Replace the state with a snapshot taken after the entry at `index`."""
         ...

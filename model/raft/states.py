@@ -1,8 +1,7 @@
-"""Every state of a small Raft cluster, for `killpoint states`: the core as it is, with bounds on what may happen.
+"""The bounded state space of a small cluster of real Raft cores, for `killpoint states`.
 
-A timer may run out at any moment, and a message may arrive at any later one; those of one link arrive in their order, as on a connection.
-What a host does with something is worked out once for each of its own states, of which there are few; so a step of the cluster costs some
-microseconds.
+A timer may expire at any moment, and a message may be delayed arbitrarily.  Each link delivers in order.  Hosts have few distinct states
+and their transitions are cached, so a cluster step costs a few microseconds.
 """
 
 from __future__ import annotations
@@ -31,10 +30,16 @@ ELECTION, HEARTBEAT, COMMAND, READ, RESTART = "stands for election", "sends a he
 
 
 class Cluster(NamedTuple):
-    """One state.  `hosts` are numbers of host states; `links` has what is under way from each host to each other, in order.
+    """One state of the cluster.
 
-    `committed` is what anybody has committed, as the log's hashes; `leaders` are (term, host); `reads` are those under way, each with how
-    much was committed when it began; `left` is how often each thing may still happen.
+    Attributes:
+        hosts: The id of each host's state.
+        links: The messages in flight between each ordered pair of hosts.
+        committed: The chain hashes of the entries that any host has committed.
+        leaders: The (term, host) of every leader so far.
+        reads: Each pending read, with the number of entries committed when it began.
+        left: How many more times each kind of action may happen.
+        wrong: The violation that the last step caused, or "".
     """
 
     hosts: tuple[int, ...]
@@ -46,8 +51,8 @@ class Cluster(NamedTuple):
     wrong: str = ""
 
 
-class _Done(NamedTuple):
-    """What a host has done with something: its state after it, messages by receiver, what it committed, reads that it answers."""
+class _StepResult(NamedTuple):
+    """The result of a host's step: its new state, messages sent, entries committed, reads answered and the term it leads (or 0)."""
 
     host: int
     sent: tuple[tuple[str, RaftMessage], ...]
@@ -57,18 +62,18 @@ class _Done(NamedTuple):
 
 
 class _Shortest:
-    """In place of a `random.Random`: when a timer runs out is decided by the search."""
+    """A stand-in for `random.Random`.  Timeouts do not matter here, because the search decides when a timer expires."""
 
     def uniform(self, low: float, _high: float) -> float:
-        """The shortest time."""
+        """Return the lower bound."""
         return low
 
 
 class RaftStates(StateSpace[Cluster]):
-    """A cluster in which each of these things may happen so often; `core` is the class of its hosts.
+    """A cluster of `core` instances, with a bound on the number of elections, heartbeats, commands, reads and restarts.
 
-    What must hold: one leader for each term, the same entry at each place wherever it is committed, and a read sees what was committed
-    before it began.
+    Three invariants are checked.  Each term has at most one leader.  All hosts commit the same entry at an index.  A read sees everything
+    committed before it began.
     """
 
     def __init__(
@@ -86,22 +91,23 @@ class RaftStates(StateSpace[Cluster]):
         self._core = core
         self._names = tuple(f"n{number + 1}" for number in range(hosts))
         self._left = (elections, heartbeats, commands, reads, restarts)
-        self._config = Config(pre_vote=False, check_quorum=False, append_batch=batch)  # both are about time, of which there is none here
+        # Pre-vote and check-quorum depend on time, which this model does not have.
+        self._config = Config(pre_vote=False, check_quorum=False, append_batch=batch)
         self._hosts: list[Raft] = []
         self._numbers: dict[bytes, int] = {}
-        self._known: dict[tuple[int, object], _Done] = {}
+        self._known: dict[tuple[int, object], _StepResult] = {}
 
     def initial(self) -> Cluster:
-        """Nobody has begun."""
-        hosts = tuple(self._number(self._begin(name, Saved())) for name in self._names)
+        """Return the state in which every host has just started with an empty disk."""
+        hosts = tuple(self._intern(self._begin(name, Saved())) for name in self._names)
         return Cluster(hosts, ((),) * len(hosts) ** 2, (), (), (), self._left)
 
     def wrong(self, state: Cluster) -> str:
-        """What the last step has shown."""
+        """Return the violation that the last step caused, or ""."""
         return state.wrong
 
     def steps(self, state: Cluster) -> Iterator[tuple[str, Cluster]]:
-        """What each host may do by itself, then each message that may arrive."""
+        """Yield a (label, next state) for each possible host action, then for each deliverable message."""
         names, left = self._names, state.left
         for place, number in enumerate(state.hosts):
             leads = self._hosts[number].role is Role.LEADER
@@ -110,22 +116,22 @@ class RaftStates(StateSpace[Cluster]):
                     after = state._replace(left=(*left[:kind], left[kind] - 1, *left[kind + 1 :]))
                     if kind == 3:
                         after = after._replace(reads=(*state.reads, (left[kind], len(state.committed))))
-                    yield f"{names[place]} {what}", self._after(after, place, (what, left[kind]))
+                    yield f"{names[place]} {what}", self._step_cluster(after, place, (what, left[kind]))
             if state.left == self._left:
-                break  # before anything has happened all hosts are alike, so it happens to the first
+                break  # hosts are symmetric at the start, so only the first needs to act
         for link, waiting in enumerate(state.links):
             if waiting:
                 source, target = divmod(link, len(names))
                 links = (*state.links[:link], waiting[1:], *state.links[link + 1 :])
-                after = self._after(state._replace(links=links), target, (names[source], waiting[0]))
+                after = self._step_cluster(state._replace(links=links), target, (names[source], waiting[0]))
                 yield f"{names[target]} gets {waiting[0]} from {names[source]}", after
 
-    def _after(self, state: Cluster, place: int, happens: tuple[str, object]) -> Cluster:
-        """The cluster after something has happened to a host."""
+    def _step_cluster(self, state: Cluster, place: int, happens: tuple[str, object]) -> Cluster:
+        """Return the cluster state after one host handles an event."""
         number, name = state.hosts[place], self._names[place]
         done = self._known.get((number, happens))
         if done is None:
-            done = self._known[number, happens] = self._do(number, *happens)
+            done = self._known[number, happens] = self._step_host(number, *happens)
         links, committed, leaders, reads, wrong = list(state.links), state.committed, state.leaders, state.reads, ""
         for target, message in done.sent:
             links[place * len(self._names) + self._names.index(target)] += (message,)
@@ -150,22 +156,23 @@ class RaftStates(StateSpace[Cluster]):
 
     def _begin(self, name: str, saved: Saved) -> Raft:
         peers = [other for other in self._names if other != name]
-        return self._core(name, peers, _Shortest(), 0.0, saved, self._config)  # type: ignore[arg-type]  # it has what is asked of it
+        # `_Shortest` has the one method that the core calls.
+        return self._core(name, peers, _Shortest(), 0.0, saved, self._config)  # type: ignore[arg-type]
 
-    def _do(self, number: int, what: str, more: object) -> _Done:
-        """Let something happen to a copy of a host, and see what it does.  What it keeps is durable before anything is sent."""
+    def _step_host(self, number: int, what: str, more: object) -> _StepResult:
+        """Apply an event to a copy of a host and return the result.  Writes are assumed durable before messages are sent."""
         before = self._hosts[number]
         if what == RESTART:
             host = self._begin(before.name, Saved(HardState(before.term, before.vote), before.log.slice(1)))
         else:
-            host = _copied(before)
+            host = _copy_host(before)
         now = host.deadline
         if what in (ELECTION, HEARTBEAT):
             host.tick(now)
         elif what == COMMAND:
             host.propose(now, f"command {more}")
         elif what == READ:
-            host.read(now, more)  # type: ignore[arg-type]  # its number
+            host.read(now, more)  # type: ignore[arg-type]  # the read's number
         elif isinstance(more, RaftMessage):
             host.receive(now, what, more)
         sent, committed, reads = [], [], []
@@ -173,11 +180,11 @@ class RaftStates(StateSpace[Cluster]):
             sent += effects.messages
             committed += [(entry.index, entry.chain) for entry in effects.committed]
             reads += [(read.request, read.index) for read in effects.reads]
-        return _Done(self._number(host), tuple(sent), tuple(committed), tuple(reads), host.term if host.role is Role.LEADER else 0)
+        return _StepResult(self._intern(host), tuple(sent), tuple(committed), tuple(reads), host.term if host.role is Role.LEADER else 0)
 
-    def _number(self, host: Raft) -> int:
-        """The number of a host's state: the same for all that will do the same."""
-        key = _encode(_decisive(host))
+    def _intern(self, host: Raft) -> int:
+        """Return the id of a host's state.  States that behave identically share an id."""
+        key = _encode(_state_key(host))
         number = self._numbers.get(key)
         if number is None:
             number = self._numbers[key] = len(self._hosts)
@@ -188,8 +195,8 @@ class RaftStates(StateSpace[Cluster]):
 _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
-def _decisive(host: Raft) -> tuple[object, ...]:
-    """All that decides what a host will do, but for its clock.  What only a leader needs is made anew for each."""
+def _state_key(host: Raft) -> tuple[object, ...]:
+    """Return the fields that determine a host's behaviour, except its clock.  Leader fields are reset on election, so others omit them."""
     own = (host.name, host.role, host.term, host.vote, host.leader, host.commit, host.log.last, host.log.chain(host.log.last))
     if host.role is not Role.LEADER:
         return (*own, host._votes if host.role is Role.CANDIDATE else None)
@@ -198,18 +205,18 @@ def _decisive(host: Raft) -> tuple[object, ...]:
     return (*own, host._round, progress, reads, host._early_reads)
 
 
-def _copied(host: Raft) -> Raft:
-    """A host that goes on from the same state by itself."""
+def _copy_host(host: Raft) -> Raft:
+    """Return an independent copy of a host."""
     return _copy(host, {})  # type: ignore[return-value]  # the same type
 
 
 def _copy(value: object, known: dict[int, object]) -> object:
     kind: Any = type(value)
     if id(value) in known:
-        return known[id(value)]  # what two attributes share they go on sharing
+        return known[id(value)]  # preserve aliasing between attributes
     copy: object
     if kind is list or kind is set or kind is deque:
-        copy = value.copy()  # type: ignore[attr-defined]  # all three have it; what is in them does not change
+        copy = value.copy()  # type: ignore[attr-defined]  # All three types have `copy`, and their items are immutable.
     elif kind is dict:
         copy = {key: _copy(item, known) for key, item in value.items()}  # type: ignore[attr-defined]
     elif isinstance(value, _PARTS):

@@ -1,15 +1,13 @@
-"""What a Raft member keeps on disk: term, vote and log, as records of one write-ahead log, and the latest snapshot in a file beside it.
+"""A Raft member's durable state: a write-ahead log of term, vote and entries, and a file with the latest snapshot.
 
-One `save` is one record, so a term, a vote and entries that belong together become durable together or not at all.  A record that
-replaces entries from an index on says so; the file only grows until a snapshot covers its beginning.  Recovery replays the records in
-order.
+Each `save` writes one record, so its term, vote and entries become durable atomically.  A record can replace the entries from an index on,
+so the file only grows between snapshots.  Recovery replays the records in order.
 
-**Compaction** has two steps, each atomic: the snapshot becomes durable, then the log is written anew without what it covers.  The first
-record of such a log names its base, the last entry that is not in it, and a snapshot up to there or further must exist.  A host that
-dies between the steps has both, and recovery takes the second step once more.  A log that was never cut is read without looking for a
-snapshot, as it was before there were any.
+**Compaction** has two atomic steps: write the snapshot, then rewrite the log without the entries that it covers.  The first record of the
+new log gives its base, the last entry omitted.  A snapshot at or after the base must exist.  If a host crashes between the steps, recovery
+repeats the second step.  A log that was never compacted is read without looking for a snapshot.
 
-Each rule is a small method: planted bugs override one.
+Each rule is a small method, so that a mutant can override it.
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ __all__ = ["RaftStorage", "decode_value", "encode_value"]
 
 
 class StoredRecord(msgspec.Struct, frozen=True, array_like=True):
-    """One save: the fields of `Persist`."""
+    """The stored form of one `Persist`."""
 
     hard_state: HardState | None
     first: int = 0
@@ -35,13 +33,13 @@ class StoredRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class BaseRecord(StoredRecord, frozen=True, array_like=True):
-    """The first record of a log that was cut: entries up to `base` are in the snapshot."""
+    """The first record of a compacted log.  The snapshot covers the entries up to `base`."""
 
     base: int = 0
 
 
 class ReadRecord(msgspec.Struct, frozen=True, array_like=True):
-    """Any record, as it is read."""
+    """The type that both kinds of record are decoded as."""
 
     hard_state: HardState | None
     first: int = 0
@@ -54,10 +52,10 @@ _decode_record = msgspec.msgpack.Decoder(ReadRecord).decode
 
 
 class RaftStorage:
-    """Durable state of one member.  `recover` first, then `save`.
+    """The durable state of one member.  Call `recover` before `save`.
 
-    `encode` and `decode` turn a command into bytes and back; a state machine whose commands are structs passes its own.  The snapshot
-    stands beside the log: `raft.snapshot` beside `raft.wal`.
+    `encode` and `decode` convert commands to and from bytes.  Pass your own if commands are structs.  The snapshot is stored next to the
+    log, for example in `raft.snapshot` for `raft.wal`.
     """
 
     wal_class: type[WalFile] = WalFile
@@ -71,10 +69,10 @@ class RaftStorage:
         self._decode = decode
 
     async def recover(self) -> Saved:
-        """What was saved before, durable.  Cost: reads the whole log, and the snapshot if there is one.
+        """Return the saved state, after making it durable.  Cost: reads the whole log and the snapshot.
 
         Raises:
-            WalCorruptionError: a record in the middle or the snapshot cannot be read, or they do not fit each other.
+            WalCorruptionError: The snapshot or a record before the tail is unreadable, or the log and snapshot are inconsistent.
         """
         hard_state = HardState()
         entries: list[Entry] = []
@@ -92,20 +90,20 @@ class RaftStorage:
         return await self._with_snapshot(hard_state, entries, base)
 
     async def restore(self, snapshot: Snapshot) -> None:
-        """Begin a new member with a snapshot from a backup; before `recover`, on a disk that has no log yet.
+        """Initialize a new member from a backup snapshot.  Call this before `recover`, on a disk without a log.
 
-        All members of the restored cluster begin with the same snapshot.  `msgspec.structs.replace` gives it other members.
+        All members of the restored cluster must start from the same snapshot.  Use `msgspec.structs.replace` to change its members.
 
         Raises:
-            ValueError: the disk has a log.
-            WalCorruptionError: it has one that cannot be read.
+            ValueError: The disk already has a log.
+            WalCorruptionError: The disk has an unreadable log.
         """
         if await self._wal.recover():
             raise ValueError(f"{self._path} is not empty: a snapshot can be restored only on a host that has no log; remove its data first")
         await self.save(Persist(HardState(snapshot.term), snapshot.index + 1, snapshot=snapshot))
 
     async def save(self, persist: Persist) -> None:
-        """Make this durable.  Cost: one write, one fsync; with a snapshot, two files are written anew."""
+        """Make `persist` durable.  Cost: one write and one fsync.  With a snapshot, both files are rewritten."""
         if persist.snapshot is not None:
             await self.save_snapshot(persist, persist.snapshot)
             return
@@ -113,7 +111,7 @@ class RaftStorage:
         await self.sync()
 
     def record(self, persist: Persist) -> bytes:
-        """The record of one save."""
+        """Encode `persist` as one log record."""
         hard_state = self.kept_hard_state(persist.hard_state)
         entries = tuple(store_entry(entry, self._encode) for entry in persist.entries)
         if persist.snapshot is not None:
@@ -121,38 +119,38 @@ class RaftStorage:
         return _encode_record(StoredRecord(hard_state, persist.first, entries))
 
     def kept_hard_state(self, hard_state: HardState | None) -> HardState | None:
-        """What is kept of a term and vote that changed: all of it."""
+        """Return the term and vote to store, unchanged.  This is a hook for mutants."""
         return hard_state
 
     async def append(self, record: bytes) -> None:
-        """Write a record, not yet durable."""
+        """Write a record without syncing it."""
         await self._wal.append(record)
 
     async def sync(self) -> None:
-        """Make what was written durable."""
+        """Make the written records durable."""
         await self._wal.sync()
 
     # ---- snapshots
 
     async def save_snapshot(self, persist: Persist, snapshot: Snapshot) -> None:
-        """The log is cut only when the snapshot is durable: until then it is all that there is."""
+        """Write the snapshot, then compact the log.  The reverse order would lose entries in a crash."""
         await self.write_snapshot(snapshot)
         await self.cut_log(persist)
 
     async def write_snapshot(self, snapshot: Snapshot) -> None:
-        """Make the snapshot durable, in place of the one before."""
+        """Replace the snapshot file atomically and durably."""
         await replace_file(self._disk, self._snapshot_path, snapshot.encode())
 
     async def cut_log(self, persist: Persist) -> None:
-        """Write the log anew, with what follows the snapshot and nothing else."""
+        """Rewrite the log with only the entries after the snapshot."""
         await self._wal.replace((self.record(persist),))
 
     async def _with_snapshot(self, hard_state: HardState, entries: list[Entry], base: int) -> Saved:
-        """What the snapshot and a log that begins behind `base` make together."""
+        """Combine the snapshot with a log that starts after `base`."""
         snapshot = await self._read_snapshot(base)
         if snapshot.index == base:
             return Saved(hard_state, tuple(entries), snapshot)
-        # The host died before the log was cut.  What follows the snapshot is kept if the log leads there.
+        # The host crashed before compacting the log.  Keep the later entries only if the log matches the snapshot.
         position = snapshot.index - base
         fits = position <= len(entries) and entries[position - 1].term == snapshot.term
         rest = tuple(entries[position:]) if fits else ()

@@ -1,4 +1,4 @@
-"""A snapshot on its way from the leader to a follower, in parts: one message at a time, each answered before the next is sent."""
+"""Chunked transfer of a snapshot from the leader to a follower.  Each chunk is acknowledged before the next is sent."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ __all__ = ["Incoming", "Outgoing"]
 
 
 class Outgoing:
-    """The leader's side: the bytes of the snapshot up to (`index`, `term`), and the offset from which to send next."""
+    """The leader's side of a transfer: the encoded snapshot up to (`index`, `term`) and the next offset to send."""
 
     __slots__ = ("data", "index", "offset", "term")
 
@@ -19,10 +19,10 @@ class Outgoing:
         self.offset = 0
 
     def advance(self, received: int) -> bool:
-        """The follower has so many bytes; True if the next part is to be sent at once.
+        """Record that the follower has `received` bytes.  Return True if the next chunk should be sent now.
 
-        If it has fewer than were acknowledged, it was restarted, or the answer was overtaken: the next heartbeat sends from there.  One
-        answer thus never causes more than one message.
+        A lower count than before means that the follower restarted or the reply is stale.  The next heartbeat then resends from that
+        offset, so one reply never causes more than one message.
         """
         news = self.offset < received < len(self.data)
         self.offset = min(max(received, 0), len(self.data) - 1)
@@ -30,7 +30,7 @@ class Outgoing:
 
 
 class Incoming:
-    """The follower's side: what has come of one snapshot of one leader."""
+    """The follower's side of a transfer: the chunks received of one leader's snapshot."""
 
     __slots__ = ("_data", "_origin")
 
@@ -40,14 +40,14 @@ class Incoming:
 
     @property
     def received(self) -> int:
-        """How many bytes there are, without a gap."""
+        """The number of contiguous bytes received."""
         return len(self._data)
 
     def add(self, sender: str, part: InstallSnapshot) -> bytes | None:
-        """Take a part; the whole snapshot if it was the last.  Parts that do not follow what is there are dropped."""
+        """Add a chunk, dropping it if it is out of order.  Return the whole snapshot once it is complete, else None."""
         origin = (sender, part.term, part.index, part.size)
         if origin != self._origin:
-            # Two leaders may have different bytes for the same state, and one may have taken a new snapshot after a restart.
+            # Start over.  Leaders may encode the same state differently, and a restarted leader may have a new snapshot.
             self._origin = origin
             self._data.clear()
         if part.offset == len(self._data):
@@ -59,6 +59,6 @@ class Incoming:
         return data
 
     def clear(self) -> None:
-        """Forget what has come."""
+        """Discard the received chunks."""
         self._origin = None
         self._data.clear()

@@ -1,4 +1,4 @@
-"""What tasks that wait for a Raft member get: a result, or an error that says what is known."""
+"""Results and errors for tasks that wait on a Raft member."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ __all__ = ["Applied", "LeadershipLostError", "NotLeaderError", "Waiter"]
 
 
 class Applied(msgspec.Struct, frozen=True):
-    """Where a command stands in the log, and what the state machine answered."""
+    """A command's log index and the state machine's result."""
 
     index: int
     result: Value
 
 
 class NotLeaderError(Exception):
-    """This host does not lead, and the request had no effect.  `leader` is who does, as far as it knows, or None."""
+    """This host is not the leader, and the request had no effect.  `leader` is the known leader, or None."""
 
     def __init__(self, name: str, leader: str | None) -> None:
         super().__init__(f"{name} does not lead; " + (f"ask {leader}" if leader else "no leader is known, try again later"))
@@ -26,14 +26,14 @@ class NotLeaderError(Exception):
 
 
 class LeadershipLostError(Exception):
-    """This host ceased to lead before the command was committed: it may or may not take effect."""
+    """This host lost leadership before the command was committed.  The command may or may not take effect."""
 
     def __init__(self, name: str, index: int, term: int) -> None:
         super().__init__(f"{name} ceased to lead before entry {index} of term {term} was committed; nobody knows if it will be")
 
 
 class Waiter:
-    """A task that waits for the outcome of what it asked in one term: a result, or an error."""
+    """A future for the outcome of a request made in `term`."""
 
     __slots__ = ("done", "error", "result", "term")
 
@@ -44,13 +44,13 @@ class Waiter:
         self.error: Exception | None = None
 
     async def wait(self) -> Value:
-        """The result, once there is one; or the error is raised."""
+        """Wait for the outcome.  Return the result or raise the error."""
         await self.done.wait()
         if self.error is not None:
             raise self.error
         return self.result
 
     def finish(self, result: Value = None, error: Exception | None = None) -> None:
-        """Let the task go on."""
+        """Set the outcome and wake the waiting task."""
         self.result, self.error = result, error
         self.done.set()

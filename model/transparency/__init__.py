@@ -1,6 +1,6 @@
-"""A transparency log: what was logged can be proved without trusting the log, and cannot be taken back unnoticed.
+"""A transparency log: clients can prove that an entry was logged, and can detect its removal, without trusting the log.
 
-The tree, notes, checkpoints and receipts are pure; `log` is the program of the log's host, and `client` what other hosts ask it with.
+The Merkle tree, notes, checkpoints and receipts do no I/O.  `log` is the server and `client` is its client.
 """
 
 from .checkpoint import Checkpoint, open_checkpoint, sign_checkpoint

@@ -1,7 +1,7 @@
-"""Checkpoints: what a log signs to say that it has so many leaves and this root, as specified by https://c2sp.org/tlog-checkpoint.
+"""Checkpoints: signed statements of a log's size and root hash, as specified by https://c2sp.org/tlog-checkpoint.
 
-A checkpoint is a signed note whose text has one line each for the log's name (its origin), the size of its tree, and the root in base64.
-Further lines are extensions, which are kept and mean nothing here.
+A checkpoint is a signed note with one line each for the log's name (its origin), the tree size and the base64 root.  Further lines are
+extensions, which are preserved but not interpreted.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ __all__ = ["Checkpoint", "open_checkpoint", "parse_checkpoint", "parse_decimal",
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """A log's tree at one moment: `size` leaves with this `root` (32 bytes)."""
+    """The `size` and 32-byte `root` of a log's tree at one moment."""
 
     origin: str
     size: int
@@ -25,15 +25,15 @@ class Checkpoint(msgspec.Struct, frozen=True):
     extensions: tuple[str, ...] = ()
 
     def text(self) -> str:
-        """The text that is signed."""
+        """Return the text to sign."""
         return "".join(f"{line}\n" for line in (self.origin, self.size, b64encode(self.root).decode(), *self.extensions))
 
 
 def parse_checkpoint(text: str) -> Checkpoint:
-    """The checkpoint that a note's text is.
+    """Parse the text of a note as a checkpoint.
 
     Raises:
-        NoteError: it is none.
+        NoteError: The text is not a checkpoint.
     """
     if not text.endswith("\n"):
         raise NoteError("a checkpoint ends with a newline, and this does not: it may have been cut off")
@@ -48,19 +48,19 @@ def parse_checkpoint(text: str) -> Checkpoint:
 
 
 def sign_checkpoint(checkpoint: Checkpoint, secret: bytes) -> str:
-    """The signed note of a checkpoint, by the log's 32-byte Ed25519 secret.  The key is called as the log.
+    """Sign a checkpoint with the log's 32-byte Ed25519 secret and return the note.  The origin is used as the key name.
 
     Raises:
-        NoteError: the origin cannot be the name of a key.
+        NoteError: The origin is not a valid key name.
     """
     return sign_note(checkpoint.text(), checkpoint.origin, secret)
 
 
 def open_checkpoint(note: str, public: bytes) -> Checkpoint:
-    """The checkpoint in a note that was signed with the log's key, by the name that the log gives itself.
+    """Verify a note against the log's public key and return its checkpoint.  The origin is used as the key name.
 
     Raises:
-        NoteError: it is no checkpoint, or not signed with that key.
+        NoteError: The note is not a checkpoint or is not signed with that key.
     """
     checkpoint = parse_checkpoint(parse_note(note).text)
     open_note(note, (VerifierKey(checkpoint.origin, public),))
@@ -68,10 +68,10 @@ def open_checkpoint(note: str, public: bytes) -> Checkpoint:
 
 
 def parse_decimal(text: str, what: str) -> int:
-    """A whole number in decimal, without leading zeros.
+    """Parse a non-negative decimal integer without leading zeros.
 
     Raises:
-        NoteError: it is none; the sentence begins with `what` it should be.
+        NoteError: `text` has another form.  `what` names the value in the message.
     """
     if not (text.isascii() and text.isdecimal()) or len(text) > 18 or str(int(text)) != text:
         raise NoteError(f"{what} is a decimal number without leading zeros, not {text[:80]!r}")

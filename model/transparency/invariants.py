@@ -1,8 +1,8 @@
-"""What must hold of a transparency log, whatever happens to its host.
+"""Safety properties of a transparency log.
 
-The log's host observes each checkpoint that it publishes, `checkpoint=(size, root)`, together with the leaves that it covers for the
-first time, `leaves=(first, digests)`.  After a restart it may tell of the latest ones again.  All that is observed is judged as one log,
-so two hosts that publish different trees under one name are found, too.
+The log's host observes `checkpoint=(size, root)` for each published checkpoint, and `leaves=(first, digests)` for the newly covered leaves.
+It may repeat the latest observation after a restart.  Observations from all hosts are checked as one log, so two hosts that publish
+different trees are detected.
 """
 
 from __future__ import annotations
@@ -18,33 +18,36 @@ __all__ = ["AppendOnly", "OneLeafPerDigest"]
 
 @dataclass(frozen=True)
 class AppendOnly:
-    """Nothing is taken back: each checkpoint that the log publishes extends all those before it.
+    """Each checkpoint that the log publishes extends all earlier ones.
 
-    Formula: sizes never shrink, and every root is that of the leaves observed so far; so one size has one root, and a later tree begins
-    with each earlier one.  `unknown` if leaves were published that nobody observed, as by a log that existed before the run.
+    Formula: sizes never shrink, and every root matches the leaves observed so far.  The verdict is `unknown` if a checkpoint covers leaves
+    that were never observed, for example because the log existed before the run.
+
     Cost: two hashes per leaf, and O(log n) per checkpoint.
+
     Evidence: `tree-shrank`, `leaf-replaced` or `root-differs`.
     """
 
     name: str = "AppendOnly"
 
     def start(self) -> _TreeMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _TreeMonitor(self.name)
 
 
 @dataclass(frozen=True)
 class OneLeafPerDigest:
-    """A digest has one place in the log, however often it is submitted and whatever crashes in between.
+    """A digest has at most one leaf in the log, despite repeated submissions and crashes.
 
     Formula: for all observed leaves, digest(i) = digest(j) implies i = j.  Cost: a dictionary look-up per leaf.
+
     Evidence: `second-leaf`.
     """
 
     name: str = "OneLeafPerDigest"
 
     def start(self) -> _LeafMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _LeafMonitor(self.name)
 
 
@@ -53,12 +56,12 @@ class _TreeMonitor:
     name: str
     tree: MerkleTree = field(default_factory=MerkleTree)
     leaves: list[tuple[bytes, Observe]] = field(default_factory=list)
-    """Each leaf, and when it was first observed."""
+    """Each leaf with the event that first reported it."""
     latest: tuple[int, Observe] | None = None
-    """Size of the latest checkpoint, and when it was observed."""
+    """The size of the latest checkpoint and the event that reported it."""
     checkpoints: int = 0
     unseen: dict[int, tuple[bytes, Observe]] = field(default_factory=dict)
-    """By size, the roots of checkpoints with leaves that were not observed, and when they were."""
+    """The root and event of each checkpoint that covers unobserved leaves, by size."""
 
     kinds = (Observe,)
     observations = ("leaves", "checkpoint")
@@ -109,13 +112,13 @@ class _TreeMonitor:
         return None
 
     def _invalid(self, kind: str, reason: str, earlier: Observe, event: Observe, before: str, now: str) -> Verdict:
-        """What was published before, and what contradicts it; a single event may contradict itself."""
-        told = [(earlier, before)] * (earlier is not event) + [(event, now)]
-        lines = tuple(f"{one.time:.3f} s   {one.host} publishes {what}" for one, what in told)
+        """Return an invalid verdict that cites two conflicting publications.  Both may be the same event."""
+        publications = [(earlier, before)] * (earlier is not event) + [(event, now)]
+        lines = tuple(f"{one.time:.3f} s   {one.host} publishes {what}" for one, what in publications)
         return _invalid(self.name, kind, reason, lines, earlier, event)
 
     def finish(self) -> Verdict:
-        """Valid if all leaves were observed."""
+        """Return a valid verdict, or `unknown` if some leaves were never observed."""
         if self.unseen:
             reason = f"a checkpoint covers {max(self.unseen)} leaves, and not all of them were observed"
             return Verdict(self.name, Status.UNKNOWN, reason)
@@ -150,12 +153,12 @@ class _LeafMonitor:
             f"{event.time:.3f} s   {event.host} publishes {what} as leaf {index}",
         )
         reason = f"digest {what} is leaf {place} of the log, and leaf {index} as well"
-        if earlier.host != event.host:  # which may have published two trees
+        if earlier.host != event.host:  # two hosts may have published different trees
             reason = f"{earlier.host} published digest {what} as leaf {place}, and {event.host} as leaf {index}"
         return _invalid(self.name, "second-leaf", reason, lines, earlier, event)
 
     def finish(self) -> Verdict:
-        """Valid: no digest was seen twice."""
+        """Return a valid verdict, since no digest had two leaves."""
         return Verdict(self.name, Status.VALID, f"each of {len(self.places)} digests has one leaf")
 
 

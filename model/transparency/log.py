@@ -1,24 +1,23 @@
-"""The program of the host that keeps the transparency log.
+"""The transparency log server.
 
-A digest becomes a leaf when it is submitted: it is written to the log's file, and the submission is accepted when that is durable.
-Whatever was submitted within an interval is covered by one checkpoint, which is durable before anybody sees it.  So a crash loses
-nothing that the log has said: neither a leaf that it accepted, nor a checkpoint that others may have compared with theirs.
+A submitted digest becomes a leaf, and the submission is accepted once the leaf is durable.  One checkpoint covers all leaves submitted
+within an interval, and it is durable before it is published.  So a crash loses no accepted leaf and no published checkpoint.
 
 =====================================  ====================================================================================
-message                                answer
+request                                reply
 =====================================  ====================================================================================
-`("log-submit", (digest, ...))`        `("log-accepted", number)`: all of them have leaves, each one
+`("log-submit", (digest, ...))`        `("log-accepted", number)`: each digest now has exactly one leaf
 `("log-receipts", (digest, ...))`      a tuple of `(digest, receipt)`; the receipt is None until a checkpoint covers the leaf
 `("log-checkpoint",)`                  the latest checkpoint, a signed note
 `("log-consistency", old, size)`       a tuple of hashes
 `("log-entries", first, count)`        a tuple of digests
 =====================================  ====================================================================================
 
-Anything else is answered with `("refused", why)`; a submission is, too, while the disk takes nothing.
+Other requests get `("refused", why)`, as do submissions while writes to the disk fail.
 
-The setting `log_interval` says how many seconds pass between a submission and its checkpoint: 0.2 if it is not given.
+The setting `log_interval` is the delay between a submission and its checkpoint, in seconds (default 0.2).
 
-Each rule is a small method, so that a planted bug overrides one.
+Each rule is a small method, so that a mutant can override it.
 """
 
 from __future__ import annotations
@@ -39,17 +38,17 @@ __all__ = ["KILLPOINTS", "TransparencyLog", "transparency_log"]
 
 PATH = "transparency.wal"
 INTERVAL = 0.2
-"""Seconds between a submission and the checkpoint that covers it, unless the installation sets another time."""
+"""Default delay between a submission and its checkpoint, in seconds."""
 
 PAUSE = 1.0
-"""Seconds before a log whose disk is full at the start tries again."""
+"""Seconds to wait before retrying recovery on a full disk."""
 
 KILLPOINTS = ("log-before-sync", "log-after-leaves", "log-after-checkpoint")
-"""The kill points of this program: before anything is durable, with leaves that nobody was told of, with such a checkpoint."""
+"""The server's kill points: before a sync, after new leaves are durable, and after a checkpoint is durable but not yet published."""
 
 
 class TransparencyLog:
-    """One log: `run` never returns.  `secret` is its 32-byte Ed25519 key, `origin` the name that it signs by."""
+    """A transparency log server.  `secret` is its 32-byte Ed25519 key, and `origin` is the name under which it signs."""
 
     state_class: type[LogState] = LogState
 
@@ -63,10 +62,10 @@ class TransparencyLog:
         self._writing = trio.Lock()
         self._submitted = trio.Event()
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle --------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Recover, then serve until killed.  Who asks while the disk is full waits for an answer."""
+        """Recover, then serve until killed.  If the disk is full during recovery, retry and leave requests waiting."""
         while True:
             try:
                 await self.recover()
@@ -86,17 +85,17 @@ class TransparencyLog:
                         message.reply(self.answer(body))
 
     async def recover(self) -> None:
-        """Take up what the log's file says.  Cost: reads the whole file; two hashes per leaf.
+        """Rebuild the state from the log file.  Cost: reads the whole file and computes two hashes per leaf.
 
         Raises:
-            WalCorruptionError: a record cannot be read, or does not fit those before it.
+            WalCorruptionError: A record is unreadable or inconsistent with earlier ones.
         """
         for number, record in enumerate(await self._wal.recover()):
             try:
                 self.state.replay(record)
             except ValueError as error:
                 raise WalCorruptionError(f"{PATH}: record {number} is whole, but makes no sense: {error}") from error
-        # The crash may have come between the latest checkpoint's way to the disk and its publication.
+        # The host may have crashed after syncing the latest checkpoint but before publishing it.
         self.announce(self.state.previous, self.state.published)
 
     async def _publish_batches(self) -> None:
@@ -115,7 +114,7 @@ class TransparencyLog:
     # -- the rules --------------------------------------------------------------------------------
 
     async def submit(self, digests: Sequence[bytes]) -> bool:
-        """Give each digest a leaf, durably.  False if the disk takes nothing.  Cost: one write, one fsync."""
+        """Durably give each digest a leaf.  Return False if the write fails.  Cost: one write and one fsync."""
         async with self._writing:
             fresh = self.without_leaf(digests)
             if fresh:
@@ -127,11 +126,11 @@ class TransparencyLog:
         return True
 
     def without_leaf(self, digests: Sequence[bytes]) -> tuple[bytes, ...]:
-        """Those that have no leaf yet, each once."""
+        """Return the digests that have no leaf yet, without duplicates."""
         return tuple(digest for digest in dict.fromkeys(digests) if digest not in self.state)
 
     async def publish(self) -> None:
-        """Cover all leaves, which are durable, by a checkpoint, and tell of it when it is durable itself."""
+        """Sign a checkpoint over all leaves, make it durable, then publish it."""
         async with self._writing:
             first, size = self.state.published, len(self.state)
             note = self.sign(size, self.state.tree.root())
@@ -141,14 +140,14 @@ class TransparencyLog:
                 self.announce(first, size)
 
     def sign(self, size: int, root: bytes) -> str:
-        """The signed checkpoint of a tree."""
+        """Return the signed checkpoint for a tree of this size and root."""
         return sign_checkpoint(Checkpoint(self.origin, size, root), self.secret)
 
     async def keep(self, record: bytes) -> bool:
-        """Make a record durable.  False if the disk takes nothing: then the file is as it was.
+        """Append and sync a record.  If the write fails, return False and leave the file unchanged.
 
         Raises:
-            OSError: the record was written and could not be synced.  Nobody knows what the disk holds, so the program has to end.
+            OSError: The sync failed.  The file's contents are then unknown, so the server must exit.
         """
         try:
             await self._wal.append(record)
@@ -159,20 +158,20 @@ class TransparencyLog:
         return True
 
     async def sync(self) -> None:
-        """Make durable what was written."""
+        """Make the written records durable."""
         await self._wal.sync()
 
     def announce(self, first: int, size: int) -> None:
-        """Tell the world of a checkpoint, and of the leaves from `first` on that it covers."""
+        """Report a checkpoint and its leaves from index `first` on through `host.observe`."""
         self.host.observe(
             checkpoint=(size, self.state.tree.root(size)),
             leaves=(first, self.state.entries(first, size - first)),
         )
 
-    # -- answers that need no disk ------------------------------------------------------------------
+    # -- queries answered from memory ---------------------------------------------------------------
 
     def answer(self, body: Value) -> Value:
-        """What the log says to a question."""
+        """Return the reply to a read-only request."""
         try:
             match body:
                 case ("log-receipts", tuple(digests)) if _are_digests(digests):
@@ -193,7 +192,7 @@ def _are_digests(values: tuple[Value, ...]) -> bool:
 
 
 def transparency_log(secret: bytes, origin: str = "civictrust", log: type[TransparencyLog] = TransparencyLog) -> Program:
-    """The program of the log's host.  `secret` is its 32-byte Ed25519 key; its public half is what receipts are verified with."""
+    """Return the host program of a log.  `secret` is its 32-byte Ed25519 key, whose public half verifies receipts."""
 
     async def main(host: Host) -> None:
         await log(host, secret, origin).run()

@@ -1,11 +1,10 @@
-"""The Merkle tree of RFC 9162, section 2.1, over SHA-256: roots, inclusion proofs and consistency proofs of a list that only grows.
+"""The append-only SHA-256 Merkle tree of RFC 9162, section 2.1, with inclusion and consistency proofs.
 
-The tree keeps the hash of every complete subtree, level by level: level 0 has the leaves, and entry `i` of level `n` covers the leaves
-from `i * 2**n` on, `2**n` of them.  Complete subtrees never change, so an append computes one hash per subtree that it completes, and
-the tree of any earlier size can still be asked for.  Only the right edge of a tree has incomplete subtrees, which are computed when
-they are needed.
+The tree stores the hash of every complete subtree, by level.  Level 0 holds the leaves.  Entry `i` of level `n` covers the `2**n` leaves
+from `i * 2**n` on.  Complete subtrees never change, so roots and proofs remain available for every earlier size.  The incomplete subtrees
+on the right edge are computed on demand.
 
-Cost: an append is two hashes on average; a root or a proof is O(log n) hashes; 64 bytes per leaf are kept.
+Cost: two hashes per append on average, O(log n) hashes per root or proof, and 64 bytes of memory per leaf.
 """
 
 from __future__ import annotations
@@ -16,35 +15,35 @@ from hashlib import sha256
 __all__ = ["EMPTY_ROOT", "HASH_SIZE", "MerkleTree", "leaf_hash", "node_hash", "verify_consistency", "verify_inclusion"]
 
 HASH_SIZE = 32
-"""Bytes of a hash."""
+"""The size of a hash in bytes."""
 
 EMPTY_ROOT = sha256().digest()
 """The root of a tree without leaves."""
 
 
 def leaf_hash(entry: bytes) -> bytes:
-    """The hash of a leaf.  The prefix differs from that of a node, so a leaf can never pass for a subtree."""
+    """Hash a leaf.  Leaves and inner nodes use different prefixes, so a leaf cannot be mistaken for a subtree."""
     return sha256(b"\x00" + entry).digest()
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
-    """The hash of a node with two children."""
+    """Hash an inner node from the hashes of its children."""
     return sha256(b"\x01" + left + right).digest()
 
 
 class MerkleTree:
-    """A tree that grows.  `size` in its methods is that of an earlier tree; None means the tree of now."""
+    """An append-only Merkle tree.  A `size` argument selects the tree of the first `size` leaves, and None selects all leaves."""
 
     def __init__(self, entries: Iterable[bytes] = ()) -> None:
         self._levels = [bytearray()]
         self.extend(entries)
 
     def __len__(self) -> int:
-        """How many leaves it has."""
+        """Return the number of leaves."""
         return len(self._levels[0]) // HASH_SIZE
 
     def append(self, entry: bytes) -> int:
-        """Add a leaf; its index."""
+        """Add a leaf and return its index."""
         levels = self._levels
         index = position = len(levels[0]) // HASH_SIZE
         node = leaf_hash(entry)
@@ -63,21 +62,21 @@ class MerkleTree:
             self.append(entry)
 
     def root(self, size: int | None = None) -> bytes:
-        """The root of the tree that has the first `size` leaves.
+        """Return the root hash of the first `size` leaves.
 
         Raises:
-            ValueError: there are not so many.
+            ValueError: `size` is out of range.
         """
-        size = self._checked(size)
-        return self._range(0, size) if size else EMPTY_ROOT
+        size = self._resolve_size(size)
+        return self._subtree_hash(0, size) if size else EMPTY_ROOT
 
     def inclusion_proof(self, index: int, size: int | None = None) -> tuple[bytes, ...]:
-        """What leads from a leaf to the root of the tree of that size, from the leaf's sibling on.
+        """Return the sibling hashes on the path from leaf `index` up to the root of the first `size` leaves.
 
         Raises:
-            ValueError: that tree has no such leaf.
+            ValueError: `index` or `size` is out of range.
         """
-        size = self._checked(size)
+        size = self._resolve_size(size)
         if not 0 <= index < size:
             raise ValueError(f"a tree of {size} leaves has no leaf {index}: leaves are numbered from 0")
         proof = []
@@ -87,19 +86,19 @@ class MerkleTree:
             if sibling < last:
                 proof.append(bytes(self._levels[number][sibling * HASH_SIZE : (sibling + 1) * HASH_SIZE]))
             elif sibling == last:
-                proof.append(self._range(sibling << number, size))
-            # Else the node stands alone at the right edge, and is its own parent.
+                proof.append(self._subtree_hash(sibling << number, size))
+            # Otherwise the node is on the right edge and has no sibling at this level.
             index >>= 1
             last >>= 1
         return tuple(proof)
 
     def consistency_proof(self, old: int, size: int | None = None) -> tuple[bytes, ...]:
-        """What shows that the tree of `old` leaves is the beginning of the tree of `size` leaves.  Empty if `old` is 0 or `size`.
+        """Return a proof that the first `old` leaves are a prefix of the first `size` leaves.  It is empty if `old` is 0 or `size`.
 
         Raises:
-            ValueError: the old tree is larger than the new one, or that is larger than this tree.
+            ValueError: `old` exceeds `size`, or `size` exceeds the number of leaves.
         """
-        size = self._checked(size)
+        size = self._resolve_size(size)
         if not 0 <= old <= size:
             raise ValueError(f"a tree of {size} leaves has no earlier tree of {old}: give the smaller size first")
         if old in (0, size):
@@ -109,24 +108,24 @@ class MerkleTree:
         while old != last:
             middle = first + _split(last - first)
             if old <= middle:
-                proof.append(self._range(middle, last))
+                proof.append(self._subtree_hash(middle, last))
                 last = middle
             else:
-                proof.append(self._range(first, middle))
+                proof.append(self._subtree_hash(first, middle))
                 first, whole = middle, False
         if not whole:
-            proof.append(self._range(first, last))
+            proof.append(self._subtree_hash(first, last))
         return tuple(reversed(proof))
 
-    def _checked(self, size: int | None) -> int:
+    def _resolve_size(self, size: int | None) -> int:
         if size is None:
             return len(self)
         if not 0 <= size <= len(self):
             raise ValueError(f"the tree has {len(self)} leaves, not {size}")
         return size
 
-    def _range(self, first: int, last: int) -> bytes:
-        """The hash of the subtree over these leaves: its complete parts, joined from right to left."""
+    def _subtree_hash(self, first: int, last: int) -> bytes:
+        """Return the hash of leaves `first` to `last` - 1, by joining their complete subtrees from right to left."""
         node = b""
         while first < last:
             rest = last - first
@@ -140,12 +139,12 @@ class MerkleTree:
 
 
 def _split(size: int) -> int:
-    """The greatest power of two below `size`: how many leaves the left subtree has."""
+    """Return the number of leaves in the left subtree: the greatest power of two below `size`."""
     return 1 << (size - 1).bit_length() - 1
 
 
 def verify_inclusion(leaf: bytes, index: int, size: int, proof: Sequence[bytes], root: bytes) -> bool:
-    """True if the proof leads from a leaf's hash, at that index, to the root of a tree of `size` leaves.  RFC 9162, 2.1.3.2."""
+    """Return True if `proof` links the hash `leaf` at `index` to the `root` of a tree of `size` leaves (RFC 9162, 2.1.3.2)."""
     if not 0 <= index < size:
         return False
     node, last = leaf, size - 1
@@ -165,7 +164,7 @@ def verify_inclusion(leaf: bytes, index: int, size: int, proof: Sequence[bytes],
 
 
 def verify_consistency(old: int, size: int, proof: Sequence[bytes], old_root: bytes, root: bytes) -> bool:
-    """True if the proof shows that the tree of `old` leaves is the beginning of the tree of `size` leaves.  RFC 9162, 2.1.4.2."""
+    """Return True if `proof` shows that the tree of `old` leaves is a prefix of the tree of `size` leaves (RFC 9162, 2.1.4.2)."""
     if not 0 <= old <= size:
         return False
     if old == size:
@@ -176,7 +175,7 @@ def verify_consistency(old: int, size: int, proof: Sequence[bytes], old_root: by
     while position & 1:
         position >>= 1
         last >>= 1
-    # If the old tree is one complete subtree, the proof begins with its root, which the verifier has already.
+    # If the old tree is a complete subtree, the proof omits its root, which the verifier already has.
     hashes = [old_root, *proof] if not position else [*proof]
     if not hashes:
         return False

@@ -1,10 +1,10 @@
-"""Signed notes: text that one or more keys have signed, as specified by https://c2sp.org/signed-note, with Ed25519 signatures.
+"""Signed notes with Ed25519 signatures, as specified by https://c2sp.org/signed-note.
 
-A note is its text, an empty line, and one line per signature.  A signature line names the key and the first four bytes of a hash of
-it, so a reader who knows some keys finds theirs and ignores the others: a log can change its key, and witnesses can add signatures.
+A note consists of its text, an empty line and one line per signature.  A signature line has the key's name and a four-byte hash of the key.
+Readers ignore signatures by unknown keys, so a log can rotate its key and witnesses can add signatures.
 
-Signatures by Ed25519 (RFC 8032) are deterministic: the same text signed twice gives the same note.  Signing and verifying are pure
-functions and are remembered, since many receipts share one note.
+Ed25519 (RFC 8032) is deterministic, so signing the same text twice gives the same note.  Signing and verification are cached, because many
+receipts share one note.
 """
 
 from __future__ import annotations
@@ -23,25 +23,25 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 __all__ = ["Note", "NoteError", "NoteSignature", "VerifierKey", "decode_base64", "open_note", "parse_note", "public_key", "sign_note"]
 
 ED25519 = b"\x01"
-"""The specification's byte for this type of signature."""
+"""The specification's type byte for Ed25519 signatures."""
 
 KEY_ID_SIZE = 4
 MAX_SIZE = 1_000_000
-"""Bytes of the longest note that is read: room for a hundred signatures of any type."""
+"""The maximum length of a note, enough for a hundred signatures of any type."""
 
 _DASH = "\u2014 "
 _CONTROL = re.compile(r"[\x00-\x09\x0b-\x1f]")
 
 
 class NoteError(ValueError):
-    """Text that is no signed note, or that no known key has signed: one sentence that says what is wrong."""
+    """A note or key is malformed, or a note has no valid signature by a known key."""
 
 
 class VerifierKey(msgspec.Struct, frozen=True):
-    """A key that signatures are verified with: its name, and the 32 bytes of an Ed25519 public key.
+    """A named 32-byte Ed25519 public key.
 
     Raises:
-        NoteError: a note could not carry that name, or it is no such key.
+        NoteError: The name is not allowed in a note, or the key has the wrong length.
     """
 
     name: str
@@ -54,19 +54,19 @@ class VerifierKey(msgspec.Struct, frozen=True):
 
     @property
     def key_id(self) -> bytes:
-        """The four bytes by which signature lines name this key."""
+        """The four bytes that identify this key in signature lines."""
         return sha256(self.name.encode() + b"\n" + ED25519 + self.public).digest()[:KEY_ID_SIZE]
 
     def encode(self) -> str:
-        """The key as the specification writes it: `name+id+key`, to be given to verifiers."""
+        """Return the key in the specification's `name+id+key` form."""
         return f"{self.name}+{self.key_id.hex()}+{b64encode(ED25519 + self.public).decode()}"
 
     @classmethod
     def decode(cls, text: str) -> VerifierKey:
-        """The key that `encode` wrote.
+        """Parse the output of `encode`.
 
         Raises:
-            NoteError: it is none.
+            NoteError: `text` is not an Ed25519 verifier key.
         """
         parts = text.split("+", 2)
         if len(parts) != 3:
@@ -82,7 +82,7 @@ class VerifierKey(msgspec.Struct, frozen=True):
 
 
 class NoteSignature(msgspec.Struct, frozen=True):
-    """One signature line: the key's name and id, and the signature's bytes, of whatever type."""
+    """One signature line: the key's name and id, and a signature of any type."""
 
     name: str
     key_id: bytes
@@ -90,17 +90,17 @@ class NoteSignature(msgspec.Struct, frozen=True):
 
 
 class Note(msgspec.Struct, frozen=True):
-    """A note taken apart.  Nothing is known of its text until a signature was verified: see `open_note`."""
+    """A parsed but unverified note.  Use `open_note` to get text that can be trusted."""
 
     text: str
     signatures: tuple[NoteSignature, ...]
 
 
 def sign_note(text: str, name: str, secret: bytes) -> str:
-    """The note with this text and one signature, by the 32-byte Ed25519 secret of the key of that name.
+    """Sign `text` with the 32-byte Ed25519 `secret` of the key called `name`, and return the note.
 
     Raises:
-        NoteError: a note cannot have that text, or a key that name.
+        NoteError: The text or the name is not allowed in a note.
     """
     _check_text(text)
     if not text.endswith("\n"):
@@ -109,12 +109,12 @@ def sign_note(text: str, name: str, secret: bytes) -> str:
     return f"{text}\n{_DASH}{name} {b64encode(key.key_id + _sign(secret, text.encode())).decode()}\n"
 
 
-@lru_cache(maxsize=16)  # all receipts of a batch have the same
+@lru_cache(maxsize=16)  # all receipts of a batch share one note
 def parse_note(note: str) -> Note:
-    """Take a note apart, without verifying anything.  Cost: one pass.
+    """Parse a note without verifying its signatures.  Cost: one pass over the text.
 
     Raises:
-        NoteError: it does not have the form of a signed note.
+        NoteError: The note is malformed.
     """
     _check_text(note)
     text, separator, lines = note.rpartition("\n\n")
@@ -126,10 +126,10 @@ def parse_note(note: str) -> Note:
 
 
 def open_note(note: str, keys: Sequence[VerifierKey]) -> str:
-    """The text of a note that at least one of these keys has signed.  Signatures by other keys are ignored.
+    """Return the text of a note that at least one of `keys` has signed.  Ignore signatures by other keys.
 
     Raises:
-        NoteError: it is no note, none of the keys has signed it, or a signature by one of them is wrong.
+        NoteError: The note is malformed, none of `keys` has signed it, or a signature by one of them is invalid.
     """
     parsed = parse_note(note)
     signed = False
@@ -147,10 +147,10 @@ def open_note(note: str, keys: Sequence[VerifierKey]) -> str:
 
 
 def decode_base64(text: str, what: str) -> bytes:
-    """The bytes of standard base64; of all spellings of the same bytes only the canonical one is read.
+    """Decode standard base64, accepting only the canonical encoding.
 
     Raises:
-        NoteError: it is none; the sentence begins with `what` it should be.
+        NoteError: `text` is empty or not canonical base64.  `what` names the value in the message.
     """
     try:
         data = b64decode(text, validate=True)
@@ -197,10 +197,10 @@ def _encodable(text: str) -> bool:
 
 @lru_cache(maxsize=64)
 def public_key(secret: bytes) -> bytes:
-    """The 32-byte public key of a 32-byte Ed25519 secret.
+    """Return the 32-byte public key of an Ed25519 secret.
 
     Raises:
-        NoteError: the secret has another length.
+        NoteError: The secret is not 32 bytes long.
     """
     if len(secret) != 32:
         raise NoteError(f"a secret of {len(secret)} bytes cannot sign notes: an Ed25519 secret has 32")

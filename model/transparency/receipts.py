@@ -1,7 +1,7 @@
-"""Receipts: what the log gives for a document, so that anybody can verify offline that it was logged.
+"""Receipts, which prove offline that a digest is in the transparency log.
 
-A receipt holds the digest that was logged, its place, the proof that leads from there to a root, and the signed checkpoint with that
-root.  Encoded it is a proof as specified by https://c2sp.org/tlog-proof, whose first line has the version; the digest is its extra data.
+A receipt holds the digest, its leaf index, an inclusion proof and a signed checkpoint.  It is encoded as specified by
+https://c2sp.org/tlog-proof, with the version on the first line and the digest as extra data.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ HEADER = "c2sp.org/tlog-proof@v1"
 
 
 class ReceiptError(ValueError):
-    """Bytes that are no receipt: one sentence that says what is wrong."""
+    """A receipt is malformed."""
 
 
 class Receipt(msgspec.Struct, frozen=True):
-    """The leaf with this `index` holds `digest`; `proof` leads from it to the root in `checkpoint`, a signed note."""
+    """A proof that leaf `index` holds `digest`.  `proof` links the leaf to the root in `checkpoint`, a signed note."""
 
     index: int
     digest: bytes
@@ -33,16 +33,16 @@ class Receipt(msgspec.Struct, frozen=True):
     checkpoint: str
 
     def encode(self) -> bytes:
-        """The receipt as bytes of text."""
+        """Encode the receipt as UTF-8 text."""
         hashes = "".join(f"{b64encode(part).decode()}\n" for part in self.proof)
         return f"{HEADER}\nextra {b64encode(self.digest).decode()}\nindex {self.index}\n{hashes}\n{self.checkpoint}".encode()
 
     @classmethod
     def decode(cls, data: bytes) -> Receipt:
-        """The receipt that `encode` wrote.  Its checkpoint is only looked at by `verify_receipt`.
+        """Parse the output of `encode`.  The checkpoint is not checked until `verify_receipt`.
 
         Raises:
-            ReceiptError: it is none, or of another version.
+            ReceiptError: `data` is not a receipt or has another version.
         """
         try:
             head, _, checkpoint = data.decode().partition("\n\n")
@@ -69,13 +69,13 @@ def _hash(text: str, what: str) -> bytes:
 
 
 def verify_receipt(receipt: Receipt, digest: bytes, log_public: bytes) -> str | None:
-    """What is wrong with a receipt for this digest, or None.  Looks in a fixed order and names the first failure:
+    """Return None if the receipt proves that `digest` was logged.  Otherwise return the name of the first check that fails:
 
-    - `checkpoint`: it is none, or not signed with the log's key (32 bytes)
-    - `inclusion`: the proof does not lead from the receipt's digest to the checkpoint's root
-    - `hash`: the receipt is in order, but for another digest
+    - `checkpoint`: the checkpoint is malformed or not signed with the log's 32-byte key.
+    - `inclusion`: the proof does not link the receipt's digest to the checkpoint's root.
+    - `hash`: the receipt is valid but is for another digest.
 
-    Cost: one signature, remembered for all receipts with the same checkpoint, and a hash per level of the tree.
+    Cost: one signature check, cached per checkpoint, and one hash per tree level.
     """
     try:
         checkpoint = open_checkpoint(receipt.checkpoint, log_public)
@@ -87,21 +87,21 @@ def verify_receipt(receipt: Receipt, digest: bytes, log_public: bytes) -> str | 
 
 
 class AnchoringError(ValueError):
-    """A document's anchoring was to go from a state to one that does not follow it."""
+    """An illegal transition between `Anchoring` states."""
 
 
 class Anchoring(StrEnum):
-    """How far a document is on its way into the log.  It begins `PENDING`; the other two are final."""
+    """Whether a document is in the transparency log.  It starts as `PENDING`.  The other two states are final."""
 
     PENDING = "pending"
     ANCHORED = "anchored"
     FAILED = "failed"
 
     def to(self, state: Anchoring) -> Anchoring:
-        """The next state.
+        """Check the transition to `state` and return `state`.
 
         Raises:
-            AnchoringError: this one is final, or the next is `PENDING`.
+            AnchoringError: The current state is final, or `state` is `PENDING`.
         """
         if self is not Anchoring.PENDING or state is Anchoring.PENDING:
             raise AnchoringError(f"a document that is {self} cannot become {state}: only a pending one changes, to anchored or failed")

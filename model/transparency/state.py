@@ -1,12 +1,12 @@
-"""What a transparency log knows: digests in order, their tree, the checkpoints that it published, and how all that is written to disk.
+"""The transparency log's in-memory state and the records that it writes to disk.
 
-The log's file has two kinds of records.  One has digests that were accepted, whose order is the order of the leaves; the other has a
-checkpoint, which covers the leaves before it.  Each begins with the version of the format and its kind, a byte each:
+A leaves record holds accepted digests in leaf order.  A checkpoint record covers the leaves before it.  Each record starts with one byte
+for the format version and one for its kind::
 
     1 L   the digests, 32 bytes each
     1 C   the size of the tree, 8 bytes, big endian, and the signed note
 
-A digest's receipt speaks of the first checkpoint that covers it.  Since that checkpoint is kept, the receipt is always the same.
+A receipt uses the first checkpoint that covers its digest.  All checkpoints are kept, so a receipt never changes.
 
 Cost: about 230 bytes of memory per leaf.
 """
@@ -27,17 +27,17 @@ SIZE_BYTES = 8
 
 
 def leaves_record(digests: Iterable[bytes]) -> bytes:
-    """The record of digests that were accepted."""
+    """Encode a record of accepted digests."""
     return LEAVES + b"".join(digests)
 
 
 def checkpoint_record(size: int, note: str) -> bytes:
-    """The record of a checkpoint."""
+    """Encode a checkpoint record."""
     return CHECKPOINT + size.to_bytes(SIZE_BYTES) + note.encode()
 
 
 class LogState:
-    """The log in memory.  `first` is the signed checkpoint of the empty tree, which every log has published."""
+    """The leaves, tree and checkpoints of a log.  `first` is the signed checkpoint of the empty tree."""
 
     def __init__(self, first: str) -> None:
         self.tree = MerkleTree()
@@ -47,21 +47,21 @@ class LogState:
         self._notes = [first]
 
     def __len__(self) -> int:
-        """How many leaves it has, published or not."""
+        """Return the number of leaves, including unpublished ones."""
         return len(self._digests)
 
     def __contains__(self, digest: bytes) -> bool:
-        """Whether a digest has a leaf."""
+        """Return True if the digest has a leaf."""
         return digest in self._places
 
     @property
     def published(self) -> int:
-        """How many leaves the latest checkpoint covers."""
+        """The number of leaves in the latest checkpoint."""
         return self._sizes[-1]
 
     @property
     def previous(self) -> int:
-        """How many leaves the checkpoint before the latest covers."""
+        """The number of leaves in the second latest checkpoint."""
         return self._sizes[-2] if len(self._sizes) > 1 else 0
 
     @property
@@ -70,16 +70,16 @@ class LogState:
         return self._notes[-1]
 
     def add(self, digests: Iterable[bytes]) -> None:
-        """New leaves, behind the others."""
+        """Append a leaf for each digest."""
         for digest in digests:
             self._places.setdefault(digest, self.tree.append(digest))
             self._digests.append(digest)
 
     def publish(self, size: int, note: str) -> None:
-        """A new checkpoint.
+        """Add a checkpoint.
 
         Raises:
-            ValueError: it covers fewer leaves than the one before, or more than there are.
+            ValueError: `size` is below that of the previous checkpoint or above the number of leaves.
         """
         if not self.published <= size <= len(self):
             raise ValueError(f"a checkpoint of {size} leaves does not follow one of {self.published} in a log of {len(self)}")
@@ -87,10 +87,10 @@ class LogState:
         self._notes.append(note)
 
     def replay(self, record: bytes) -> None:
-        """Take up what a record says.
+        """Apply a record read from disk.
 
         Raises:
-            ValueError: it is none of this version, or does not fit those before it.
+            ValueError: The record is malformed, has another version or is inconsistent with earlier records.
         """
         kind, body = record[:2], record[2:]
         if kind == LEAVES and len(body) % HASH_SIZE == 0:
@@ -100,10 +100,10 @@ class LogState:
         else:
             raise ValueError(f"it begins with {kind!r} and has {len(record)} bytes, which no record of version {VERSION} does")
 
-    # -- what the log answers; of leaves that no checkpoint covers it says nothing -------------------------
+    # -- queries, which see only published leaves ----------------------------------------------------------
 
     def receipt(self, digest: bytes) -> bytes | None:
-        """The encoded receipt of a digest; None if no checkpoint covers it yet.  Cost: O(log n) hashes."""
+        """Return the encoded receipt of a digest, or None if no checkpoint covers it yet.  Cost: O(log n) hashes."""
         index = self._places.get(digest)
         if index is None or index >= self.published:
             return None
@@ -111,20 +111,20 @@ class LogState:
         return Receipt(index, digest, self.tree.inclusion_proof(index, self._sizes[batch]), self._notes[batch]).encode()
 
     def consistency_proof(self, old: int, size: int) -> tuple[bytes, ...]:
-        """What shows that the tree of `old` leaves is the beginning of the one of `size` leaves.
+        """Return a proof that the first `old` leaves are a prefix of the first `size` leaves.
 
         Raises:
-            ValueError: no checkpoint covers so many leaves, or the old tree is the larger one.
+            ValueError: `size` exceeds the published size, or `old` exceeds `size`.
         """
         if size > self.published:
             raise ValueError(f"the log has published {self.published} leaves, not {size}")
         return self.tree.consistency_proof(old, size)
 
     def entries(self, first: int, count: int) -> tuple[bytes, ...]:
-        """The digests of published leaves from `first` on, at most `count`.
+        """Return up to `count` published digests, starting at leaf `first`.
 
         Raises:
-            ValueError: one of the numbers is negative.
+            ValueError: `first` or `count` is negative.
         """
         if first < 0 or count < 0:
             raise ValueError(f"there are no {count} entries from {first} on: entries are numbered from 0")
