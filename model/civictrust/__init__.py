@@ -1,6 +1,13 @@
-"""CivicTrust: a cluster that issues signed documents and keeps them on a replicated log.
+"""CivicTrust: a cluster that issues signed documents and records them in a replicated log.
 
-Reading order: `document.py` (what is issued), `keys.py` (who signs), `store.py` and `intents.py` (what a node keeps besides the log),
-`ledger.py` (what the log means), `node.py` (the program), `recovery.py` (what a crash leaves and how it is made whole).
-`scenario.py`, `invariants.py` and `mutants.py` tie the system to Killpoint; the rest does not know of it.
+The system has five parts, which `node.py` ties together:
+
+- Raft (`model/raft`) replicates commands.
+- The ledger (`ledger.py`, `timeline.py`) is the state machine, a pure function of the log.
+- The store (`store.py`, `archive.py`, `copies.py`) keeps documents by digest on a majority of nodes.
+- The transparency log (`model/transparency`) runs on its own host and returns a receipt for each digest.
+- The keys (`keys.py`, `verification.py`) sign and verify documents.
+
+Start with `document.py`, then read `ledger.py`, `node.py`, `intents.py` and `recovery.py`.  `disk_errors.py` and `damaged.py` handle
+failing disks and corrupt logs.  `scenario.py`, the properties, the mutants and `drills/` connect the system to Killpoint.
 """

@@ -1,7 +1,7 @@
 """Properties that compare what CivicTrust acknowledged with what it did.
 
-The operations `claim`, `rotate` and `revoke` read the cluster's state back after their request, and return the answer together with that
-state.  So each property here judges one completed call at a time.
+The operations `claim`, `rotate` and `revoke` read the cluster's state back and return it with the reply.  Each property here can therefore
+check one completed call at a time.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ __all__ = ["Claim", "KeyChange", "KeyChangesHold", "OneDocumentPerName", "OnlyNe
 
 
 class Claim(NamedTuple):
-    """The result of `claim`: the answer, and the issuer and subject that were asked for and that the cluster stores under the name."""
+    """The result of `claim`: whether it was acknowledged, and the requested and the stored (issuer, subject)."""
 
     request: str
     acknowledged: bool
@@ -29,8 +29,8 @@ class Claim(NamedTuple):
 class KeyChange(NamedTuple):
     """The result of an acknowledged `rotate` or `revoke`.
 
-    `public` is the beginning of the key's public half, in hexadecimal.  `keys` are the issuer's keys afterwards, oldest first, as (name,
-    public, status).  `ahead` is how many seconds in the future the time of the theft was.
+    `public` is a hexadecimal prefix of the public key.  `keys` lists the issuer's keys afterwards as (name, public, status), oldest first.
+    `ahead` is how far in the future the theft was dated, in seconds.
     """
 
     key: str
@@ -40,12 +40,12 @@ class KeyChange(NamedTuple):
 
 
 _Problem = tuple[str, str] | None
-"""The kind of evidence and the reason, or None if the call is right."""
+"""The evidence kind and the reason for a violation, or None if the call is correct."""
 
 
 @dataclass(frozen=True)
 class OneDocumentPerName:
-    """A request is acknowledged exactly if the document stored under its name is the one that it asked for.
+    """A request is acknowledged if and only if the document stored under its name is the requested one.
 
     Evidence: `other-document`, `repeat-refused`.  Cost: one comparison per call of `claim`.
     """
@@ -54,10 +54,10 @@ class OneDocumentPerName:
 
     def start(self) -> _CallMonitor:
         """Return a new monitor."""
-        return _CallMonitor(self.name, ("claim",), _judge_claim)
+        return _CallMonitor(self.name, ("claim",), _check_claim)
 
 
-def _judge_claim(_function: str, result: tuple[Value, ...]) -> _Problem:
+def _check_claim(_function: str, result: tuple[Value, ...]) -> _Problem:
     claim = Claim._make(result)
     if claim.acknowledged and claim.stored != claim.asked:
         return "other-document", f"request {claim.request} was acknowledged for {claim.asked}, but its document is {claim.stored}"
@@ -77,10 +77,10 @@ class KeyChangesHold:
 
     def start(self) -> _CallMonitor:
         """Return a new monitor."""
-        return _CallMonitor(self.name, ("rotate", "revoke"), _judge_change)
+        return _CallMonitor(self.name, ("rotate", "revoke"), _check_change)
 
 
-def _judge_change(function: str, result: tuple[Value, ...]) -> _Problem:
+def _check_change(function: str, result: tuple[Value, ...]) -> _Problem:
     change = KeyChange._make(result)
     status = next((status for key, public, status in change.keys if (key, public) == (change.key, change.public)), None)
     if function == "rotate" and status is None:
@@ -101,10 +101,10 @@ class OnlyNewestKeySigns:
 
     def start(self) -> _CallMonitor:
         """Return a new monitor."""
-        return _CallMonitor(self.name, ("rotate", "revoke"), _judge_active_key)
+        return _CallMonitor(self.name, ("rotate", "revoke"), _check_active_key)
 
 
-def _judge_active_key(_function: str, result: tuple[Value, ...]) -> _Problem:
+def _check_active_key(_function: str, result: tuple[Value, ...]) -> _Problem:
     keys = KeyChange._make(result).keys
     for key, _, status in keys[:-1]:
         if status == KeyStatus.ACTIVE:
@@ -116,17 +116,17 @@ def _judge_active_key(_function: str, result: tuple[Value, ...]) -> _Problem:
 class TheftIsInThePast:
     """A revocation that dates the theft in the future is never acknowledged, because it would make no document suspect.
 
-    Calls that end after a clock fault are not judged.  Evidence: `future-theft`.  Cost: one comparison per call of `revoke`.
+    Calls that end after a clock fault are not checked.  Evidence: `future-theft`.  Cost: one comparison per call of `revoke`.
     """
 
     name: str = "TheftIsInThePast"
 
     def start(self) -> _CallMonitor:
         """Return a new monitor."""
-        return _CallMonitor(self.name, ("revoke",), _judge_theft, needs_clocks=True)
+        return _CallMonitor(self.name, ("revoke",), _check_theft, needs_clocks=True)
 
 
-def _judge_theft(_function: str, result: tuple[Value, ...]) -> _Problem:
+def _check_theft(_function: str, result: tuple[Value, ...]) -> _Problem:
     change = KeyChange._make(result)
     if change.ahead > 0:
         return "future-theft", f"the revocation of {change.key} was acknowledged with a theft {change.ahead:g} s in the future"
@@ -135,15 +135,15 @@ def _judge_theft(_function: str, result: tuple[Value, ...]) -> _Problem:
 
 @dataclass
 class _CallMonitor:
-    """Judges each successful call of `functions`.  With `needs_clocks`, it stops at the first clock fault."""
+    """Checks each successful call of `functions`.  With `needs_clocks`, it stops at the first clock fault."""
 
     name: str
     functions: tuple[str, ...]
-    judge: Callable[[str, tuple[Value, ...]], _Problem]
+    check: Callable[[str, tuple[Value, ...]], _Problem]
     needs_clocks: bool = False
     clock_fault: str = ""
     calls: dict[int, str] = field(default_factory=dict)
-    judged: int = 0
+    checked: int = 0
 
     kinds = (Invoke, Complete, Incident)
 
@@ -155,8 +155,8 @@ class _CallMonitor:
             self.clock_fault = self.clock_fault or (fault if fault.startswith("clock") else "")
         elif isinstance(event, Complete) and event.operation in self.calls and event.outcome is Outcome.OK and not self.clock_fault:
             assert isinstance(event.result, tuple)
-            self.judged += 1
-            if problem := self.judge(self.calls.pop(event.operation), event.result):
+            self.checked += 1
+            if problem := self.check(self.calls.pop(event.operation), event.result):
                 line = f"{event.time:.3f} s   {event.process} reads the state back"
                 return Verdict(self.name, Status.INVALID, problem[1], Evidence(problem[0], (line,), (event.operation,), (event.index,)))
         return None
@@ -164,4 +164,4 @@ class _CallMonitor:
     def finish(self) -> Verdict:
         """Return a valid verdict that counts the calls."""
         until = f" before the fault {self.clock_fault}" if self.clock_fault else ""
-        return Verdict(self.name, Status.VALID, f"{self.judged} calls of {' or '.join(self.functions)} were judged{until}")
+        return Verdict(self.name, Status.VALID, f"{self.checked} calls of {' or '.join(self.functions)} were judged{until}")

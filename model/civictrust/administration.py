@@ -1,9 +1,9 @@
-"""What operators ask of a node: keys, members, suspect documents, and what a checkpoint is made of.
+"""Operator requests: key changes, membership changes, reissuing and checkpoints.
 
-Every change is an entry of the replicated log, so it takes effect on all nodes at the same place, and repeating a request is harmless.
+Every change is a log entry, so it takes effect at the same index on all nodes and is safe to retry.
 
-Raft answers a repeated session with its first result, whatever the command is.  So a session's name holds everything that distinguishes
-one request from another: with less, a different request would be acknowledged and never carried out.
+Raft answers a repeated session with its first result, whatever the command is.  A session name must therefore include everything that
+distinguishes one request from another.  Otherwise a different request would be acknowledged but never applied.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from .ledger import Ledger
 __all__ = ["FUTURE", "Administered", "Administration"]
 
 FUTURE = "the time of the theft is in the future"
-"""The beginning of the reason for which such a revocation is rejected."""
+"""The prefix of the rejection message for a revocation dated in the future."""
 
 SESSION_NUMBER = 1
-"""Separates these sessions from those in old logs, which have the number 0 and a name that a client chose."""
+"""The request number of these sessions.  It separates them from client-named sessions in old logs, which use 0."""
 
 PATIENCE = 2.0
-"""Seconds that a change of the members waits for nodes that lack documents."""
+"""Seconds that a membership change waits for nodes to fetch missing documents."""
 
 
 class Administered(Protocol):
-    """What the requests of operators need of a node."""
+    """The parts of a node that `Administration` uses."""
 
     raft: RaftNode
     keys: KeyRing
@@ -46,30 +46,30 @@ class Administered(Protocol):
         ...
 
     def leads(self) -> bool:
-        """True while this node leads, as far as it knows."""
+        """Return True if this node believes that it is the leader."""
         ...
 
     def time(self) -> float:
-        """The time to put into a log entry, in seconds."""
+        """Return the timestamp for a new log entry, in seconds."""
         ...
 
     async def read_barrier(self) -> None:
-        """Wait until the ledger holds all that had happened when this was called."""
+        """Wait until the ledger includes everything committed before this call."""
         ...
 
     async def issue_signed(self, signed: Signed) -> tuple[str, Value]:
-        """Have a signed document stored and logged."""
+        """Store and log a signed document."""
         ...
 
 
 class Administration:
-    """Answers the requests of operators, on the node that leads."""
+    """Handles operator requests on the leader."""
 
     def __init__(self, node: Administered) -> None:
         self._node = node
 
     def answering(self, body: Value) -> Callable[[], Awaitable[Value]] | None:
-        """What answers a request, or None if it is not an operator's."""
+        """Return an async function that handles `body`, or None if it is not an operator request."""
         match body:
             case ("revoke", str(key)):
                 return lambda: self.revoke(key)
@@ -102,7 +102,7 @@ class Administration:
         return None
 
     async def revoke(self, key: str, since: float | None = None) -> Value:
-        """Let a key sign nothing more from here on; what it signed from `since` on (seconds since 1970) is suspect."""
+        """Revoke a key.  Its documents from `since` (Unix time) on become suspect."""
         if self._node.ledger.key(key) is None:
             await self._node.read_barrier()
             if self._node.ledger.key(key) is None:
@@ -124,11 +124,11 @@ class Administration:
         return "rejected", f"{FUTURE}, {since - wall_clock():.0f} s ahead of the leader's clock; check both clocks and give an earlier time"
 
     def session_name(self, action: str, key: str, public: bytes) -> str:
-        """Return the session of a request that introduces a key.  The public key identifies the request, since each has a new secret."""
+        """Return the session name for a request that adds a key.  Each request has a new secret, so the public key identifies it."""
         return f"{action} {key!r} {public.hex()}"
 
     async def replace_key(self, key: str, since: float, new: str, secret: bytes) -> Value:
-        """Revoke a stolen key, and let its issuer sign with a new one from the same place in the log on."""
+        """Revoke a stolen key and activate a new one, in a single log entry."""
         try:
             public, sealed = public_of(secret), self._node.keys.seal(new, secret)
         except ValueError as error:
@@ -137,7 +137,7 @@ class Administration:
         return await self.reject_future(since) or await self._log(self.session_name(f"replace {key!r} since {since}", new, public), command)
 
     async def register(self, issuer: str, key: str, secret: bytes) -> Value:
-        """Introduce a key for an issuer that has none."""
+        """Add a key for an issuer that has no active key."""
         try:
             command = ("register", key, issuer, public_of(secret), self._node.keys.seal(key, secret), self._node.time())
         except ValueError as error:
@@ -145,7 +145,7 @@ class Administration:
         return await self._log(self.session_name(f"register {issuer!r}", key, public_of(secret)), command)
 
     async def rotate(self, issuer: str, key: str, secret: bytes, overlap: float) -> Value:
-        """Let an issuer sign with a new key from here on; the previous one verifies for `overlap` seconds more."""
+        """Give an issuer a new active key.  The previous key is accepted for `overlap` more seconds."""
         try:
             command = ("rotate", issuer, key, public_of(secret), self._node.keys.seal(key, secret), overlap, self._node.time())
         except ValueError as error:
@@ -153,9 +153,9 @@ class Administration:
         return await self._log(self.session_name(f"rotate {issuer!r}", key, public_of(secret)), command)
 
     async def reissue(self, digest: str) -> Value:
-        """Issue the successor of a suspect document, signed with the issuer's present key.  There is never a second one.
+        """Issue the successor of a suspect document with the issuer's active key.  A document has at most one successor.
 
-        If the successor has become suspect itself, issue its successor.
+        If the successor exists and is suspect too, reissue the successor instead.
         """
         await self._node.read_barrier()
         ledger = self._node.ledger
@@ -184,8 +184,8 @@ class Administration:
     async def change_members(self, add: str | None = None, remove: str | None = None) -> Value:
         """Add or remove one node.
 
-        A node that was just added has no documents yet.  If others followed at once, those that have a document might be a minority.  So a
-        change waits until a majority has all; but not for ever, since it may be what replaces the nodes that lack them.
+        A new node has no documents yet, so several quick changes could leave a document on only a minority.  A change therefore waits until
+        a majority has every document.  The wait is bounded, because the change may be replacing the nodes that lack them.
         """
         raft = self._node.raft
         with trio.move_on_after(PATIENCE):
@@ -198,14 +198,14 @@ class Administration:
         return "members", self._node.raft.members
 
     async def make_room_for(self, name: str) -> Value:
-        """Remove a node that has lost its log, so that it can join as a new one."""
+        """Remove a node that lost its log, so that it can rejoin as a new member."""
         await self._node.read_barrier()
         if name not in self._node.raft.members:
             return "members", self._node.raft.members
         return await self.change_members(remove=name)
 
     async def snapshot(self) -> Value:
-        """The state that the log leads to, as a checkpoint keeps it."""
+        """Return an encoded Raft snapshot of the current state, for a checkpoint."""
         await self._node.read_barrier()
         return "snapshot", (await self._node.raft.take_snapshot()).encode()
 

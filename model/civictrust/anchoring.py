@@ -1,7 +1,7 @@
-"""Anchoring: every issued document gets a leaf in the transparency log, which is a host of its own and may be down.
+"""Anchoring: adding each issued document to the transparency log, which runs on its own host and may be down.
 
-The node that leads submits what the ledger says is not anchored, waits for the receipts, and puts the leaves' places into the replicated
-log.  A leader that dies in between leaves everything to the next: submitting a document again gives the same leaf.
+The leader submits unanchored documents, waits for their receipts and records the leaf indices in the replicated log.  If it crashes midway,
+the next leader starts over.  Resubmitting a document gives the same leaf.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from .ledger import Ledger
 __all__ = ["Anchoring"]
 
 PAUSE = 0.1
-"""Seconds between two looks for documents to anchor, while there are any."""
+"""Seconds between anchoring attempts while documents are waiting."""
 
 LONGEST_PAUSE = 0.8
-"""Seconds, when the log has not answered for long."""
+"""The longest backoff while the transparency log does not answer, in seconds."""
 
 BATCH = 512
-"""Documents that are submitted together."""
+"""Maximum number of documents per submission."""
 
 PATIENCE = 1.0
 """Seconds to wait for receipts before the documents are submitted again."""
@@ -33,7 +33,8 @@ PATIENCE = 1.0
 class Anchoring:
     """Anchors the documents of a ledger.
 
-    `leads` says whether this node leads; `propose` puts a command into the replicated log; `public` is the log's key.
+    `public` is the transparency log's key.  `leads` returns True while this node is the leader.  `propose` appends a command to the
+    replicated log.
     """
 
     def __init__(
@@ -51,11 +52,11 @@ class Anchoring:
         self._issued = trio.Event()
 
     def wake(self) -> None:
-        """A document was issued."""
+        """Wake the anchoring task after a document is issued."""
         self._issued.set()
 
     async def run(self, ledger: Callable[[], Ledger]) -> None:
-        """Anchor documents as they come, until cancelled."""
+        """Anchor new documents until cancelled."""
         pause = PAUSE
         while True:
             if not ledger().unanchored():
@@ -69,7 +70,7 @@ class Anchoring:
             pause = PAUSE if done else min(2 * pause, LONGEST_PAUSE)
 
     async def anchor(self, digests: tuple[str, ...]) -> bool:
-        """Submit documents, and note their leaves.  False if the log gave no receipt."""
+        """Submit documents and record their leaves.  Return False if the transparency log gave no receipt."""
         wanted = [bytes.fromhex(digest) for digest in digests]
         if not wanted or not await self.log.submit(wanted):
             return not wanted
@@ -86,7 +87,7 @@ class Anchoring:
         return bool(receipts)
 
     def leaf_of(self, digest: bytes, data: bytes) -> tuple[int, str | None]:
-        """The place that a receipt gives a document, and what is wrong with the receipt, if anything is."""
+        """Return a receipt's leaf index and the reason why it fails to verify, or None as the reason if it is valid."""
         try:
             receipt = Receipt.decode(data)
         except ReceiptError as error:
@@ -94,6 +95,6 @@ class Anchoring:
         return receipt.index, verify_receipt(receipt, digest, self.public)
 
     async def receipt(self, digest: str) -> bytes | None:
-        """The receipt of an anchored document; None while the log does not answer."""
+        """Fetch the receipt of an anchored document.  Return None if the transparency log does not provide it."""
         wanted = bytes.fromhex(digest)
         return (await self.log.receipts([wanted])).get(wanted)

@@ -1,7 +1,7 @@
-"""A node's documents: its own store, copies on the other nodes, and what it lacks.
+"""A node's documents: its local store, replication to other nodes, and fetching of missing documents.
 
-Every document of the ledger belongs into every node's store.  Issuing waits for a majority; a node that was down then, that joined
-later, or whose disk damaged a document asks the others for it.
+Every node should store every document in the ledger.  Issuing waits only for a majority.  A node that was down, joined later or has a
+damaged copy fetches the document from its peers.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from .store import ContentStore, StoreCorruptionError
 __all__ = ["Archive"]
 
 FETCHED = 64
-"""Documents that are asked for with one message."""
+"""Maximum number of documents fetched per request."""
 
 TIMEOUT = 0.5
-"""Seconds that a node gets to send them."""
+"""Seconds to wait for a peer's reply."""
 
 
 class Archive:
     """The documents of one node.
 
-    `absent` are the digests of documents that the ledger has and this node has not.  `is_signed` tells whether the
-    signature in a document's content is genuine, as far as it can be known; the digest says nothing of that.
+    `absent` holds the digests of documents that this node must fetch.  `is_signed(digest, content)` returns False if the stored signature
+    is known to be invalid.  It is needed because the digest does not cover the signature.
     """
 
     def __init__(self, host: Host, store: ContentStore, is_signed: Callable[[str, bytes], bool] = lambda *_: True) -> None:
@@ -42,21 +42,21 @@ class Archive:
         self._host = host
 
     async def store_on_majority(self, signed: Signed, members: Sequence[str]) -> bool:
-        """Keep a document here and on enough of the members.  False if not enough answered; then it may be on some."""
-        await trio.lowlevel.checkpoint_if_cancelled()  # a node that stops because of its disk sends no copies any more
+        """Store a document here and on a majority of `members`.  Return False if too few answered, although some may have it."""
+        await trio.lowlevel.checkpoint_if_cancelled()  # A node that is stopping after a disk error must not send more copies.
         others = [name for name in members if name != self._host.name]
         copies = self.copies.send(content_of(signed), others, len(members) // 2)
         await self.store.put(signed)
         return await copies.kept_by_enough()
 
     async def is_safe(self, members: Sequence[str], reached: int) -> bool:
-        """Whether a majority of the members has every document that the log has up to an index; one that does not answer has none."""
+        """Return True if a majority of `members` has applied the log up to `reached` and lacks no document."""
         whole = [] if self.absent else [self._host.name]
 
         async def ask(member: str) -> None:
             with suppress(trio.TooSlowError):
-                told = dict(cast("tuple[tuple[str, Value], ...]", await self._host.request(member, ("status",), timeout=TIMEOUT)))
-                if told.get("absent") == 0 and cast("int", told["applied"]) >= reached:  # who cannot use its disk does not say it
+                status = dict(cast("tuple[tuple[str, Value], ...]", await self._host.request(member, ("status",), timeout=TIMEOUT)))
+                if status.get("absent") == 0 and cast("int", status["applied"]) >= reached:  # A node with a disk error omits these fields.
                     whole.append(member)
 
         async with trio.open_nursery() as nursery:
@@ -66,7 +66,7 @@ class Archive:
         return len(whole) > len(members) // 2
 
     async def keep(self, contents: Iterable[Value]) -> Value:
-        """Keep documents that another node sent."""
+        """Store documents that a peer sent, and return the reply."""
         try:
             documents = [parse_signed(content) for content in contents if isinstance(content, bytes)]
         except ValueError as error:
@@ -75,7 +75,7 @@ class Archive:
         return ("kept",)
 
     async def content(self, digest: str) -> bytes | None:
-        """A document's content from this node's store, or from another's; None if no node that answers has it."""
+        """Return a document's content, fetching it from a peer if it is marked absent.  Return None if that fails."""
         found = await self.intact(digest)
         if found is None:
             await self.fetch_absent()
@@ -83,9 +83,9 @@ class Archive:
         return found
 
     async def intact(self, digest: str) -> bytes | None:
-        """A document's content from this node's store; None if it is not there or damaged.
+        """Return a document's content from the local store, or None if it is missing or damaged.
 
-        A damaged one is put aside, and fetched from another node later.
+        A damaged document is quarantined and fetched from a peer later.
         """
         try:
             content = await self.store.content(digest)
@@ -93,29 +93,29 @@ class Archive:
             content = b""
         if content is None or (content and self._is_signed(digest, content)):
             return content
-        await self._put_aside(digest)
+        await self._quarantine(digest)
         return None
 
     async def inventory(self) -> tuple[str, ...]:
-        """The digests of all documents that are here and whole, sorted.  Reads and checks each."""
+        """Read and check every stored document.  Return the sorted digests of the intact ones."""
         whole, damaged = await self.store.check()
         wrong = [digest for digest, content in whole.items() if not self._is_signed(digest, content)]
         for digest in (*damaged, *wrong):
-            await self._put_aside(digest)
+            await self._quarantine(digest)
         return tuple(sorted(whole.keys() - wrong))
 
-    async def _put_aside(self, digest: str) -> None:
+    async def _quarantine(self, digest: str) -> None:
         self.absent[digest] = None
         self._host.observe(damaged=(f"store/{digest}", "the file does not hold what was stored"))
         await self.store.put_aside(digest)
 
     def needs(self, digest: str) -> None:
-        """The ledger has this document: this node should have it, too."""
+        """Mark a document from the ledger as absent if the local store lacks it."""
         if digest not in self.store:
             self.absent[digest] = None
 
     async def fetch_absent(self) -> None:
-        """Ask the others for what this node lacks."""
+        """Fetch absent documents from the peers."""
         for digest in [digest for digest in self.absent if digest in self.store]:
             self.absent.pop(digest, None)  # the copy came after the log entry
         if not self.absent:
@@ -130,7 +130,7 @@ class Archive:
             await self.keep(contents if isinstance(contents, tuple) else ())
             for digest in wanted:
                 if digest in self.store:
-                    self.absent.pop(digest, None)  # another task may have asked, too
+                    self.absent.pop(digest, None)  # another task may have fetched it too
             if not self.absent:
                 break
         self._host.observe(absent=tuple(self.absent))

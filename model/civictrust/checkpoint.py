@@ -1,15 +1,14 @@
-"""Checkpoints: a cluster's whole state in one file, from which it can be restored on empty hosts, and the checks after that.
+"""Checkpoint files, from which a cluster can be restored on empty hosts, and the checks after a restore.
 
-The file begins with a line that names format and version.  Then come parts, each with its length before it (8 bytes, little endian):
-first the facts about the checkpoint with the state as the node gave it, then one signed document after the other.  An end mark and a
-SHA-256 over everything before it conclude the file.
+A file starts with a line that gives its format and version.  Parts follow, each prefixed with its length (8 bytes, little endian): first a
+`Checkpoint`, then one part per signed document.  An end marker and a SHA-256 of all preceding bytes close the file.
 
-Nothing in the file is used before the checksum was compared.  So reading takes two passes, and never more memory than the state and one
-document.  The same holds for writing: `checkpoint_parts` takes documents as they come.
+The reader verifies the checksum before it uses anything, so it makes two passes.  Reading and writing both stream, and hold only the state
+and one document in memory.
 
-A restored cluster is asked four things.  Three are here: `check_state`, `check_documents` and `check_revocations`.  The last one, whether
-a new document is issued and anchored, only the cluster can answer.  The revocations stand in the file a second time, apart from the
-state, because a state that was saved without one would still have the right hash.
+A restore is checked by `check_state`, `check_documents` and `check_revocations`.  A fourth check, that a new document can be issued and
+anchored, needs the running cluster.  Revocations are stored a second time outside the state, because a state saved without them would still
+have the right hash.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ FAMILY = b"civictrust-checkpoint "
 VERSION = 1
 HEADER = FAMILY + b"%d\n" % VERSION
 END = b"\xffend\xff\xff\xff\xff"
-"""Where the length of a next part would stand; no part is that long."""
+"""The end marker.  It takes the place of a length, and no part is that long."""
 
 LENGTH = 8
 CHECKSUM = 32
@@ -40,9 +39,9 @@ BLOCK = 1 << 20
 
 
 class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
-    """What a checkpoint holds besides documents.
+    """The contents of a checkpoint, except the documents.
 
-    `index` is the log index of the last command in the state, `time` when the checkpoint was made, in seconds; `state` is the node's.
+    `index` is the log index of the last applied command.  `time` is the creation time in seconds.  `state` is the encoded Raft snapshot.
     """
 
     index: int
@@ -53,7 +52,7 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, ledger: Ledger, state: bytes, time: float) -> Checkpoint:
-        """The checkpoint of a ledger; `state` is what a node will be restored from."""
+        """Build the checkpoint of a ledger.  `state` is the encoded snapshot to restore nodes from."""
         return cls(ledger.index, time, ledger.state_hash, dict(ledger.revocations), state)
 
 
@@ -62,7 +61,7 @@ _decode = msgspec.msgpack.Decoder(Checkpoint).decode
 
 
 def checkpoint_parts(checkpoint: Checkpoint, documents: Iterable[bytes]) -> Iterator[bytes]:
-    """The bytes of the file, piece by piece; documents as the content store has them."""
+    """Yield the bytes of a checkpoint file in pieces.  `documents` are in the form that `content_of` returns."""
     checksum = sha256()
     for piece in _pieces(checkpoint, documents):
         checksum.update(piece)
@@ -79,10 +78,10 @@ def _pieces(checkpoint: Checkpoint, documents: Iterable[bytes]) -> Iterator[byte
 
 
 def read_checkpoint(file: BinaryIO) -> tuple[Checkpoint, Iterator[bytes]]:
-    """The checkpoint in a file that can be read twice, and its documents, which are read as they are asked for.
+    """Read a seekable checkpoint file.  Return the checkpoint and a lazy iterator over its documents.
 
     Raises:
-        ValueError: it is no checkpoint, of a newer version, cut off or damaged.  The sentence begins with "the checkpoint" or "this".
+        ValueError: The file is not a checkpoint, has a newer version, or is truncated or damaged.
     """
     size = _check(file)
     file.seek(len(HEADER))
@@ -94,7 +93,7 @@ def read_checkpoint(file: BinaryIO) -> tuple[Checkpoint, Iterator[bytes]]:
 
 
 def _check(file: BinaryIO) -> int:
-    """Where the parts end, in bytes from the beginning, if everything is as it was written."""
+    """Verify the header, end marker and checksum.  Return the offset at which the parts end."""
     file.seek(0)
     head = file.read(len(HEADER))
     if head != HEADER:
@@ -120,7 +119,7 @@ def _check(file: BinaryIO) -> int:
 
 
 def _parts(file: BinaryIO, end: int) -> Iterator[bytes]:
-    """The parts from here to `end`.  Their place is remembered, so the file may be used for other things in between."""
+    """Yield the parts from the current position to `end`.  The caller may seek in the file between parts."""
     place = file.tell()
     while place < end:
         file.seek(place)
@@ -135,9 +134,9 @@ def _parts(file: BinaryIO, end: int) -> Iterator[bytes]:
 
 
 class Standing(msgspec.Struct, frozen=True):
-    """How the documents of a restored cluster stand.
+    """Counts of a restored cluster's documents by verdict.
 
-    `missing` are documents that the ledger has and the store has not.  `problem` names the first one that is invalid or missing, if any is.
+    `missing` counts documents that are in the ledger but not in the store.  `problem` describes the first invalid or missing one.
     """
 
     valid: int = 0
@@ -149,12 +148,12 @@ class Standing(msgspec.Struct, frozen=True):
 
     @property
     def verified(self) -> int:
-        """Documents that were looked at."""
+        """The number of documents that were checked."""
         return self.valid + self.revoked + self.suspect + self.invalid
 
 
 def check_state(checkpoint: Checkpoint, ledger: Ledger) -> str | None:
-    """What is wrong if a restored ledger is not in the checkpoint's state."""
+    """Return an error message if the ledger's state hash or index differs from the checkpoint's, else None."""
     if (ledger.state_hash, ledger.index) == (checkpoint.state_hash, checkpoint.index):
         return None
     return (
@@ -164,7 +163,7 @@ def check_state(checkpoint: Checkpoint, ledger: Ledger) -> str | None:
 
 
 def check_documents(documents: Iterable[bytes], ledger: Ledger) -> Standing:
-    """Verify every stored document again.  Cost: a signature for each; the memory of a digest for each."""
+    """Verify every stored document against the ledger.  Cost: one signature check and one digest in memory per document."""
     counts = dict.fromkeys(DocumentVerdict, 0)
     missing = {entry.digest: entry.request for entry in ledger.entries}
     problem = ""
@@ -196,7 +195,7 @@ INVALID = (DocumentVerdict.INVALID_SIGNATURE, DocumentVerdict.INVALID_PROOF)
 
 
 def check_revocations(checkpoint: Checkpoint, ledger: Ledger) -> str | None:
-    """What is wrong if a restored ledger lacks a revocation, or has it at another place."""
+    """Return an error message if the ledger lacks one of the checkpoint's revocations or has it at another index, else None."""
     for key, index in checkpoint.revocations.items():
         found = ledger.revocations.get(key)
         if found != index:

@@ -1,7 +1,7 @@
-"""Copies of documents on other nodes: every peer has a queue, and one message carries all that is in it.
+"""Replication of documents to other nodes, with one batched send queue per peer.
 
-A document is safe when a majority of nodes has it on disk.  Whoever stores one waits for that and for no more; the rest of the copies
-are made all the same, so that in the end every node that is up has every document.
+A document is safe once a majority of nodes has it on disk, so callers wait only for that.  The remaining copies are still sent, so that
+every live node eventually has every document.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from ...sim.host import Host
 __all__ = ["Copies", "Copy"]
 
 TIMEOUT = 0.2
-"""Seconds that a peer gets to store what one message carries."""
+"""Seconds that a peer has to store one batch."""
 
 MESSAGE_BYTES = 1 << 20
-"""A message carries documents up to this size, or a single longer one."""
+"""Maximum batch size in bytes.  A larger document is sent alone."""
 
 QUEUE_LIMIT = 4096
-"""Documents that wait for a peer.  Beyond it the oldest are left out; a peer that lacks a document asks for it later."""
+"""Maximum number of documents queued per peer.  The oldest are dropped first, and the peer fetches them later."""
 
 
 class Copy:
-    """A document on its way to several peers."""
+    """Tracks the replication of one document to several peers."""
 
     def __init__(self, content: bytes, needed: int, peers: int) -> None:
         self.content = content
@@ -37,14 +37,14 @@ class Copy:
             self._done.set()
 
     def ended(self, *, kept: bool) -> None:
-        """One peer has it, or will not have it now."""
+        """Record whether one peer stored the document."""
         self._kept += kept
         self._open -= 1
         if self._kept >= self._needed or not self._open:
             self._done.set()
 
     async def kept_by_enough(self) -> bool:
-        """Wait until as many peers have it as are needed, or no more can have it; then False."""
+        """Wait until enough peers have stored the document or all attempts have ended.  Return True if enough have it."""
         await self._done.wait()
         return self._kept >= self._needed
 
@@ -57,7 +57,7 @@ class _Peer:
 
 
 class Copies:
-    """The queues of one node."""
+    """The send queues of one node."""
 
     def __init__(self, host: Host) -> None:
         self._host = host
@@ -65,13 +65,13 @@ class Copies:
         self._nursery: trio.Nursery | None = None
 
     async def run(self) -> None:
-        """Send what is queued, until cancelled."""
+        """Run the per-peer sender tasks until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             await trio.sleep_forever()
 
     def send(self, content: bytes, to: Sequence[str], needed: int) -> Copy:
-        """Have a document stored on other nodes, of which `needed` must have it."""
+        """Queue a document for the peers in `to`.  The returned `Copy` succeeds once `needed` of them have stored it."""
         copy = Copy(content, needed, len(to))
         for name in to:
             peer = self._peer(name)
@@ -91,7 +91,7 @@ class Copies:
     async def _serve(self, peer: _Peer) -> None:
         while True:
             await peer.filled.wait()
-            copies = self._next(peer)
+            copies = self._take_batch(peer)
             try:
                 answer = await self._host.request(peer.name, ("store", *(copy.content for copy in copies)), timeout=TIMEOUT)
                 kept = answer == ("kept",)
@@ -101,8 +101,8 @@ class Copies:
                 copy.ended(kept=kept)
 
     @staticmethod
-    def _next(peer: _Peer) -> list[Copy]:
-        """What the next message carries."""
+    def _take_batch(peer: _Peer) -> list[Copy]:
+        """Remove and return the next batch from the peer's queue."""
         size = number = 0
         for copy in peer.queue:
             size += len(copy.content)

@@ -1,8 +1,8 @@
-"""A node whose log cannot be believed: it answers from its documents, and has itself replaced.
+"""The read-only mode and automatic replacement of a node whose Raft log is corrupt.
 
-A member that has lost its log has lost its vote, too, and must not take part as if nothing had happened.  So the others remove it from
-the cluster first.  Then its damaged files are put aside, and it joins again as a new member: the leader sends it the log, and it fetches
-the documents that it lacks.  It may die at any point of this and goes on where it was.
+A member that lost its log has lost its votes too, so it must not simply rejoin.  It asks its peers to remove it, quarantines the damaged
+files and joins as a new member.  It then receives the log and fetches missing documents.  A crash at any step is safe, and the procedure
+resumes after a restart.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from .store import ContentStore
 __all__ = ["DamagedNode", "is_joining", "strip_advice"]
 
 MARK = "joining"
-"""The file that says that this node waits to be added to the cluster, should its log be empty."""
+"""A marker file.  If it exists and the log is empty, the node waits to be added to the cluster."""
 
 LOG, SNAPSHOT = "raft.wal", "raft.snapshot"
 
 PAUSE = 1.0
-"""Seconds before each attempt to be replaced."""
+"""Seconds before each removal request."""
 
 
 async def is_joining(host: Host) -> bool:
-    """True if this node was replaced, so that an empty log makes it no member."""
+    """Return True if this node was replaced, and so must not act as a founding member when its log is empty."""
     return await host.disk.exists(MARK)
 
 
@@ -42,7 +42,7 @@ def strip_advice(damage: str) -> str:
 
 
 class DamagedNode:
-    """The program of a node with a damaged log.  `damage` says what is wrong, as a sentence."""
+    """The program of a node with a corrupt log.  `damage` is the error message."""
 
     def __init__(self, host: Host, damage: str, store: ContentStore) -> None:
         self._host = host
@@ -50,7 +50,7 @@ class DamagedNode:
         self._archive = Archive(host, store)
 
     async def until_replaced(self) -> None:
-        """Serve what can be served, until the files have been put aside and the node can begin anew."""
+        """Serve read-only requests until the peers have removed this node.  Then quarantine its log and return."""
         self._host.observe(mode=Mode.READ_ONLY.value, damaged=(LOG, self._damage))
         await self._archive.store.clean()
         async with trio.open_nursery() as nursery:
@@ -58,8 +58,8 @@ class DamagedNode:
             removed = False
             while not removed:
                 await trio.sleep(PAUSE)
-                removed = await self._removed()
-            await self._put_aside()
+                removed = await self._request_removal()
+            await self._quarantine_log()
             nursery.cancel_scope.cancel()
 
     async def _serve_all(self, nursery: trio.Nursery) -> None:
@@ -71,7 +71,7 @@ class DamagedNode:
             message.reply(await self.serve(message.body))
 
     async def serve(self, body: Value) -> Value:
-        """What needs no log is answered as by a healthy node."""
+        """Answer requests that do not need the log, and refuse the rest."""
         match body:
             case ("contents", *digests):
                 return tuple([await self._archive.intact(str(digest)) for digest in digests])
@@ -83,8 +83,8 @@ class DamagedNode:
                 return (("name", self._host.name), ("mode", Mode.READ_ONLY.value), ("damage", self._damage))
         return ("refused", f"{self._host.name} is read-only until it has been replaced: {self._damage}")
 
-    async def _removed(self) -> bool:
-        """Have the others remove this node.  False if nobody could."""
+    async def _request_removal(self) -> bool:
+        """Ask the peers to remove this node.  Return True on success."""
         for peer in self._host.peers:
             try:
                 answer = await self._host.request(peer, ("replace-member", self._host.name), timeout=PAUSE)
@@ -94,12 +94,13 @@ class DamagedNode:
                 return True
         return False
 
-    async def _put_aside(self) -> None:
+    async def _quarantine_log(self) -> None:
         disk = self._host.disk
         await disk.write(MARK, b"The log of this node was damaged.  It waits to be added to the cluster again.\n")
         await disk.fsync(MARK)
-        await disk.fsync_directory()  # before anything is moved: an empty log without the mark would be that of a founding member
-        for name in (*(await files_of(disk, LOG)).values(), SNAPSHOT):  # the beginning of the log first: what follows is none without it
+        await disk.fsync_directory()  # Sync the marker first.  With an empty log and no marker, the node would act as a founding member.
+        # Move the first segment first, because later segments are not a log without it.
+        for name in (*(await files_of(disk, LOG)).values(), SNAPSHOT):
             if await disk.exists(name):
                 await disk.rename(name, f"damaged/{name}")
         await disk.fsync_directory()

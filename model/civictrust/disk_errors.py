@@ -1,6 +1,6 @@
-"""A node whose disk is full or fails: it stops, waits, and begins again with what the disk has.
+"""Handling of a full or failing disk: the node stops, waits and restarts from the disk.
 
-It cannot go on with what it has in memory: nobody knows how much of that is on the disk.  To the other nodes it is down meanwhile.
+The node discards its in-memory state, because it cannot know how much of it is durable.  Its peers treat it as down meanwhile.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ from .health import Mode
 __all__ = ["disk_trouble", "wait_for_disk"]
 
 PAUSE = 1.0
-"""Seconds before it tries again."""
+"""Seconds before the node restarts."""
 
 TROUBLE = frozenset({errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EROFS})
-"""What a disk says that may work again; any other error is a mistake in a program."""
+"""The disk errors that may be temporary.  Any other error is treated as a bug."""
 
 
 def disk_trouble(error: BaseException) -> str | None:
-    """What is wrong with the disk, as a sentence, if that is all that an error says; a group if all of its errors do."""
+    """Return the message of a temporary disk error, or None for other errors.  A group must contain only temporary disk errors."""
     if isinstance(error, BaseExceptionGroup):
-        told = [disk_trouble(part) for part in error.exceptions]
-        return None if None in told else told[0]
+        messages = [disk_trouble(part) for part in error.exceptions]
+        return None if None in messages else messages[0]
     return str(error) if isinstance(error, OSError) and error.errno in TROUBLE else None
 
 
 async def wait_for_disk(host: Host, trouble: str) -> None:
-    """Tell the world of it, and refuse what others ask for a while."""
+    """Report the `disk-error` mode and refuse requests for `PAUSE` seconds."""
     host.observe(mode=Mode.DISK_ERROR.value, trouble=trouble)
     with trio.move_on_after(PAUSE):
         while True:
@@ -41,7 +41,7 @@ async def wait_for_disk(host: Host, trouble: str) -> None:
 
 
 def answer(name: str, body: tuple[Value, ...], trouble: str) -> Value:
-    """What a node says that can do nothing."""
+    """Answer a status request and refuse all other requests."""
     if body == ("status",):
         return (("name", name), ("mode", Mode.DISK_ERROR.value), ("trouble", trouble))
     return ("refused", f"the disk of {name} does not work: {trouble}")

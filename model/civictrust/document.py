@@ -1,17 +1,16 @@
-"""What is issued: a document in canonical form, its digest, and the signature over the digest.
+"""Documents, their canonical form, their digests and their signatures.
 
-The canonical form is RFC 8785 (JSON Canonicalization Scheme), so that equal documents have equal bytes everywhere.  The digest is
-SHA-256 over those bytes; it is the document's name in the content store and in the log.  A document is a function of the request for
-it and of the key that signs: a request that is carried out twice, by two leaders, makes the same document.
+The canonical form is RFC 8785 (JSON Canonicalization Scheme), so equal documents have equal bytes.  The digest is the SHA-256 of those
+bytes and identifies the document in the store and the log.  A document depends only on its request and signing key, so two leaders that
+handle one request with one key produce the same document.
 
-The canonical form names the key.  So the digest covers the key's id, and a document that is signed again after a rotation has another
-name: the store never holds two envelopes under one name.  A field that has its default is left out, so documents from before there were
-several keys of an issuer keep their bytes and their digests.
+The digest covers the key's id.  A document that is signed again after a rotation therefore has a different digest, and the store never
+needs two signatures for one digest.  Fields with default values are omitted, so documents from before key rotation existed keep their
+digests.
 
-`issued_at` is a claim of whoever signed.  Nothing is ever decided by it: what counts is the place in the log.
+`issued_at` is only the signer's claim.  Decisions use the log index instead.
 
-What users type is another matter: `canonical_text` reads any JSON object strictly and gives the text that a `Document` carries as its
-subject.
+`canonical_text` strictly parses a user's JSON object and returns the text to use as a document's subject.
 """
 
 from __future__ import annotations
@@ -32,27 +31,27 @@ from .keys import sign
 __all__ = ["Document", "DocumentVerdict", "Signed", "canonical_text", "content_of", "digest_of", "holds", "issue_document", "parse_signed"]
 
 MAX_TEXT = 1 << 20
-"""Bytes of a document that a user may hand in."""
+"""Maximum size of a user's JSON document, in bytes."""
 
 SMALL = 1 << 12
-"""Characters of a small document."""
+"""Documents up to this length use the cache for small documents."""
 
 MAX_DEPTH = 64
-"""Levels of objects and arrays in it."""
+"""Maximum nesting depth of a user's JSON document."""
 
 SUCCESSOR = "reissue/"
 """The request name of a suspect document's successor is this prefix and the suspect document's digest."""
 
 MAX_NUMBER = 2**53 - 1
-"""Greater numbers cannot be told from their neighbours by every reader of JSON (RFC 8785, RFC 7493)."""
+"""The largest integer that every JSON reader represents exactly (RFC 8785, RFC 7493)."""
 
 
 class DocumentVerdict(StrEnum):
-    """What a verifier says of a document."""
+    """The outcome of verifying a document."""
 
     VALID = "VALID"
     REVOKED = "REVOKED"
-    """Signed by a key that is revoked, and without a place in the log before that."""
+    """Signed by a revoked key, and not logged before the revocation."""
     SUSPECT = "SUSPECT"
     """Issued after the key was stolen and before it was revoked."""
     INVALID_SIGNATURE = "INVALID_SIGNATURE"
@@ -60,10 +59,10 @@ class DocumentVerdict(StrEnum):
 
 
 class Document(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A request's document.  `request` is unique per request, `issued_at` is in seconds.
+    """A document to issue.  `request` is a unique request name, and `issued_at` is in seconds.
 
-    `key` is the id of the key that signs, empty for the issuer's first key.  `replaces` is the digest of the suspect document
-    whose successor this is, or empty.
+    `key` is the id of the signing key, or empty for the issuer's first key.  `replaces` is the digest of the suspect document that this one
+    succeeds, or empty.
     """
 
     request: str
@@ -75,20 +74,20 @@ class Document(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def signer(self) -> str:
-        """The id of the key that signs."""
+        """The id of the signing key."""
         return self.key or self.issuer
 
     def signed_by(self, key: str) -> Document:
-        """The same document for the key of that id."""
+        """Return a copy of this document that names `key` as its signing key."""
         return msgspec.structs.replace(self, key="" if key == self.issuer else key)
 
     def successor(self, key: str) -> Document:
-        """The document that takes this one's place when it is suspect, for another key.  Whoever makes it makes the same one."""
+        """Return the document that replaces this suspect one, to be signed with `key`.  The result is deterministic."""
         digest = digest_of(self)
         return msgspec.structs.replace(self, request=f"{SUCCESSOR}{digest}", replaces=digest).signed_by(key)
 
     def repeats(self, other: Document) -> bool:
-        """Return True if both were asked for by the same request.  Time and key may differ between two attempts."""
+        """Return True if both documents come from the same request.  The time and the key may differ between attempts."""
         return (self.request, self.issuer, self.subject, self.replaces) == (other.request, other.issuer, other.subject, other.replaces)
 
     def check_name(self) -> str | None:
@@ -100,7 +99,7 @@ class Document(msgspec.Struct, frozen=True, omit_defaults=True):
         return None
 
     def canonical(self) -> bytes:
-        """RFC 8785 bytes."""
+        """Return the document as RFC 8785 canonical JSON."""
         return _canonical(self)
 
 
@@ -113,7 +112,7 @@ class Signed(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> str:
-        """The key's id as the document names it: empty for the issuer's first key.  `document.signer` is never empty."""
+        """The `key` field of the document, which is empty for the issuer's first key.  `document.signer` is never empty."""
         return self.document.key
 
 
@@ -121,33 +120,33 @@ Given = TypeVar("Given", bound=Hashable)
 Made = TypeVar("Made")
 
 
-def _remembered(size: Callable[[Given], int]) -> Callable[[Callable[[Given], Made]], Callable[[Given], Made]]:
-    """Remember what a function made of many small things and of few large ones, since several nodes of a process meet the same."""
+def _cache_by_size(size: Callable[[Given], int]) -> Callable[[Callable[[Given], Made]], Callable[[Given], Made]]:
+    """Return a decorator that caches many small arguments but few large ones.  Nodes in one process handle the same documents."""
 
     def decorate(function: Callable[[Given], Made]) -> Callable[[Given], Made]:
         small, large = lru_cache(maxsize=4096)(function), lru_cache(maxsize=16)(function)
 
         @wraps(function)
-        def remembering(given: Given) -> Made:
+        def cached(given: Given) -> Made:
             return (small if size(given) <= SMALL else large)(given)
 
-        return remembering
+        return cached
 
     return decorate
 
 
-def _text(document: Document) -> int:
+def _subject_length(document: Document) -> int:
     return len(document.subject)
 
 
-@_remembered(_text)
+@_cache_by_size(_subject_length)
 def _canonical(document: Document) -> bytes:
     return rfc8785.dumps(msgspec.to_builtins(document))
 
 
-@_remembered(_text)
+@_cache_by_size(_subject_length)
 def digest_of(document: Document) -> str:
-    """The document's name: SHA-256 over its canonical form, hexadecimal."""
+    """Return the hexadecimal SHA-256 of the document's canonical form."""
     return sha256(document.canonical()).hexdigest()
 
 
@@ -158,7 +157,7 @@ def issue_document(document: Document, secret: bytes) -> Signed:
 
 
 def content_of(signed: Signed) -> bytes:
-    """What the content store keeps: the canonical document and the signature, canonical themselves."""
+    """Encode a document and its signature as canonical JSON, for the content store."""
     return b'{"document":%b,"signature":"%b"}' % (signed.document.canonical(), signed.signature.hex().encode())
 
 
@@ -167,21 +166,21 @@ _TAIL = len(_BETWEEN) + 128 + len(_AFTER)
 
 
 def holds(content: bytes, digest: str) -> bool:
-    """True if these bytes are what `content_of` gives for the document with that digest, whatever its signature is.
+    """Return True if `content` is the stored form of the document with this digest.  The signature is not checked.
 
-    That the document is in canonical form follows from its digest, so nothing is parsed.
+    Nothing is parsed, because a matching digest implies canonical form.
     """
     tail = content[-_TAIL:]
     framed = content.startswith(_BEFORE) and tail.startswith(_BETWEEN) and tail.endswith(_AFTER)
     return framed and sha256(content[len(_BEFORE) : -_TAIL]).hexdigest() == digest
 
 
-@_remembered(bytes.__len__)
+@_cache_by_size(bytes.__len__)
 def parse_signed(content: bytes) -> Signed:
-    """The signed document that a content store kept.
+    """Parse the output of `content_of`.
 
     Raises:
-        ValueError: these bytes are no signed document, or not in canonical form.
+        ValueError: `content` is not a signed document in canonical form.
     """
     try:
         fields = json.loads(content)
@@ -195,15 +194,15 @@ def parse_signed(content: bytes) -> Signed:
     return signed
 
 
-# -- what users type ------------------------------------------------------------------------------------
+# -- user input -----------------------------------------------------------------------------------------
 
 
 def canonical_text(data: bytes) -> str:
-    """The canonical text of a JSON object as a user typed it: UTF-8, with or without a byte order mark, any line ends.
+    """Return the canonical text of a user's JSON object.  `data` is UTF-8, with or without a byte order mark.
 
     Raises:
-        ValueError: it is empty, too long, not UTF-8, not JSON, no object, nested too deeply, has a key twice, or a number that is none
-            or cannot be kept exactly.  The sentence names the cause.
+        ValueError: The input is empty, too long, not UTF-8, not a JSON object or nested too deeply.  Duplicate keys, NaN, infinities and
+            numbers that cannot be kept exactly are rejected too.
     """
     if len(data) > MAX_TEXT:
         raise ValueError(f"the document has {len(data):,} bytes; at most {MAX_TEXT:,} can be issued")
@@ -228,7 +227,7 @@ def canonical_text(data: bytes) -> str:
 
 
 def _depth(text: str) -> int:
-    """The most brackets that are open at once, outside strings.  Looked at before parsing, since parsers recurse."""
+    """Return the nesting depth, or 0 if there are too few brackets to exceed the limit.  This guards the recursive parser."""
     if text.count("[") + text.count("{") <= MAX_DEPTH:
         return 0
     depth = deepest = 0
@@ -258,14 +257,14 @@ def _object(pairs: list[tuple[str, object]]) -> dict[str, object]:
 
 def _integer(digits: str) -> int:
     if len(digits) > 17 or abs(int(digits)) > MAX_NUMBER:
-        _too_great(digits)
+        _reject_large_number(digits)
     return int(digits)
 
 
 def _float(digits: str) -> float:
     number = float(digits)
     if abs(number) > MAX_NUMBER:
-        _too_great(digits)
+        _reject_large_number(digits)
     try:
         exact = Decimal(digits) == Decimal(repr(number))  # The canonical form has the same digits as repr.
     except InvalidOperation:  # The exponent is too large even for Decimal.
@@ -275,7 +274,7 @@ def _float(digits: str) -> float:
     return number
 
 
-def _too_great(digits: str) -> NoReturn:
+def _reject_large_number(digits: str) -> NoReturn:
     raise ValueError(
         f"the document has the number {_short(digits)}, which is beyond 2^53 and would not be kept exactly; write it as a string"
     )

@@ -1,14 +1,14 @@
-"""What a node can do at the moment: the mode that it tells the world, and whether it takes another request.
+"""A node's operating mode, clock comparison and memory-based admission control.
 
 ============  ===================================================================================================
-mode          what it means
+mode          meaning
 ============  ===================================================================================================
-`normal`      everything works
-`minority`    a majority of the nodes cannot be reached; requests that need the log are refused at once
-`read-only`   a file of this node's log is damaged; it answers from its documents until it has been repaired
-`disk-error`  its disk is full, or fails; it takes no part until the disk works again
-`overloaded`  the memory that the machine leaves is used up; new documents are refused
-`grace`       this node's clock disagrees with the others'; while it leads, no key ends by time
+`normal`      Everything works.
+`minority`    The node cannot reach a majority.  It refuses requests that need the log at once.
+`read-only`   The node's log is corrupt.  It serves stored documents until it is replaced.
+`disk-error`  The disk is full or failing.  The node refuses requests until the disk works again.
+`overloaded`  The memory limit is reached.  The node refuses new documents.
+`grace`       The node's clock disagrees with its peers'.  While it leads, no key's overlap expires.
 ============  ===================================================================================================
 """
 
@@ -29,14 +29,14 @@ MAX_SKEW = 30.0
 """Seconds by which two clocks may differ."""
 
 REQUEST_BYTES = 16 * 1024
-"""What a request takes besides its own bytes: tasks, buffers, copies on their way to other nodes."""
+"""Estimated memory overhead of a request in bytes, for tasks, buffers and copies in flight."""
 
 DOCUMENT_BYTES = 1024
-"""What a document in the ledger takes."""
+"""Estimated memory use of a ledger entry in bytes."""
 
 
 class Mode(StrEnum):
-    """See the table in this module's docstring; the most serious one is told."""
+    """The modes in the module docstring's table, most serious first.  A node reports the first that applies."""
 
     DISK_ERROR = "disk-error"
     READ_ONLY = "read-only"
@@ -47,18 +47,18 @@ class Mode(StrEnum):
 
 
 class RefusedError(Exception):
-    """A request that this node does not take now.  It had no effect; the sentence says why."""
+    """The node cannot accept this request now.  The request had no effect."""
 
 
 def wall_clock() -> float:
-    """The host's clock, in seconds since 1970.  In a simulation it is the simulated machine's, right or wrong."""
+    """Return the host's Unix time.  In a simulation this is the simulated host's clock, including any skew."""
     return time.time()
 
 
 def agrees(differences: Sequence[float], nodes: int) -> bool:
-    """True if a clock is right, given how far those of the nodes that answered are from it, in seconds.
+    """Return True if the local clock agrees with a majority of all `nodes`, or with every peer that answered.
 
-    It is if a majority of all nodes, or everybody who answered, has the same time.  With nobody to compare with it counts as right.
+    `differences` are the offsets of the answering peers' clocks, in seconds.  With no answers the result is True.
     """
     agreeing = 1 + sum(abs(difference) <= MAX_SKEW for difference in differences)
     return agreeing > nodes // 2 or agreeing > len(differences)
@@ -69,16 +69,16 @@ class Health:
 
     def __init__(self, host: Host) -> None:
         self._host = host
-        self._told = ""
+        self._reported_mode = ""
         self._in_flight = 0
         self._overloaded = False
         self.damage = ""
-        """What is wrong with this node's log, as a sentence; empty if nothing is."""
+        """A description of the damage to this node's log, or ""."""
         self.clock_agrees = True
         """False while this node's clock disagrees with those of too many others."""
 
     def mode(self, *, quorum: bool) -> Mode:
-        """The mode of a node that has, or has not, contact with a majority."""
+        """Return the current mode.  `quorum` is whether the node can reach a majority."""
         if self.damage:
             return Mode.READ_ONLY
         if not quorum:
@@ -88,16 +88,16 @@ class Health:
         return Mode.NORMAL if self.clock_agrees else Mode.GRACE
 
     def tell(self, *, quorum: bool) -> None:
-        """Tell the world of the mode, if it has changed."""
+        """Report the mode through `host.observe` if it changed."""
         mode = self.mode(quorum=quorum)
-        if mode != self._told:
-            self._told = mode
+        if mode != self._reported_mode:
+            self._reported_mode = mode
             self._host.observe(mode=mode.value)
 
     # -- clocks -----------------------------------------------------------------------------------
 
     async def compare_clocks(self) -> None:
-        """Ask the other nodes for their time."""
+        """Ask the peers for their time and update `clock_agrees`."""
         differences: list[float] = []
 
         async def ask(peer: str) -> None:
@@ -115,10 +115,10 @@ class Health:
 
     @contextmanager
     def memory_for(self, size: int, documents: int) -> Iterator[None]:
-        """While entered, a request of `size` bytes is being carried out by a node that keeps so many documents.
+        """Reserve memory for a request of `size` bytes during the block.  `documents` is the number of ledger entries.
 
         Raises:
-            RefusedError: the memory that the machine leaves to this node does not allow another one.
+            RefusedError: The request would exceed the host's memory limit.
         """
         cost = REQUEST_BYTES + size
         self._overloaded = self.lacks_memory(cost, documents)
@@ -131,10 +131,10 @@ class Health:
             self._in_flight -= cost
 
     def lacks_memory(self, cost: int, documents: int) -> bool:
-        """True if `cost` bytes more would exceed the limit."""
+        """Return True if `cost` more bytes would exceed the memory limit."""
         limit = self._host.memory_limit
         return limit is not None and documents * DOCUMENT_BYTES + self._in_flight + cost > limit
 
     def look_at_memory(self, documents: int) -> None:
-        """Notice that there is memory again."""
+        """Leave the `overloaded` mode if there is room for a request again."""
         self._overloaded = self._overloaded and self.lacks_memory(REQUEST_BYTES, documents)

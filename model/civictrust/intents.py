@@ -1,9 +1,9 @@
-"""The intent log: what this node has begun to issue and not yet brought to an end.
+"""The intent log, which records the issuances that this node has started but not finished.
 
-Before a document is stored anywhere, the intent to issue it is durable in a write-ahead log.  An intent ends `committed` or `aborted`.
-After a crash the open ones say where to look; a document is never lost in silence.
+An intent is durable before its document is stored anywhere, and it ends as `committed` or `aborted`.  After a crash, recovery resolves the
+open intents.
 
-Records of tasks that come together are written as one frame with one fsync.
+Concurrent tasks share one frame and one fsync.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ __all__ = ["Intent", "IntentLog"]
 
 
 class Intent(msgspec.Struct, frozen=True):
-    """A document that a node has begun to issue, and the key to sign it with."""
+    """A document that the node has started to issue, and its digest."""
 
     document: Document
     digest: str
 
 
 class _Record(msgspec.Struct, frozen=True):
-    """Either an intent, or the end (`committed`, `aborted`) of the one with that digest."""
+    """A log record that either opens an intent or ends it as `committed` or `aborted`."""
 
     digest: str
     document: Document | None = None
@@ -40,7 +40,7 @@ _decode = msgspec.msgpack.Decoder(_Record | list[_Record]).decode
 
 
 class IntentLog:
-    """Open intents by digest, over a write-ahead log."""
+    """The open intents by digest, backed by a write-ahead log."""
 
     def __init__(self, disk: Disk, path: str = "intents.wal") -> None:
         self._disk = disk
@@ -51,10 +51,9 @@ class IntentLog:
         self._open: dict[str, Intent] = {}
 
     async def recover(self) -> tuple[str, str] | None:
-        """Read the log; afterwards `open` holds what had no end.
+        """Load the open intents from disk.  Return None, or (path, error message) if the log was damaged.
 
-        A damaged log is put aside, and the answer says which file it was and what is wrong.  Nothing is lost by that: a document that
-        has no place in the replicated log is found in the store as well.
+        A damaged log is quarantined.  That loses nothing, because recovery also scans the store for unlogged documents.
         """
         try:
             frames = [_decode(data) for data in await self._wal.recover()]
@@ -74,25 +73,26 @@ class IntentLog:
 
     @property
     def open(self) -> tuple[Intent, ...]:
-        """Intents without an end, oldest first."""
+        """The unfinished intents, oldest first."""
         return tuple(self._open.values())
 
     async def begin(self, document: Document, digest: str) -> None:
-        """Make an intent durable.  A second task that begins the same one waits for the same write."""
+        """Open an intent and wait until it is durable.  Concurrent calls for one digest share the write."""
         if digest not in self._open:
             self._open[digest] = Intent(document, digest)
             self._unwritten.append(_Record(digest, document))
         await self._flushed()
 
     async def end(self, digest: str, how: str) -> None:
-        """Note how an intent ended.  It is written with what comes next, or by `flush`: until then a crash leaves an intent whose end is
-        found in the replicated log.
+        """End an intent.  The record is written with the next intent or by `flush`.
+
+        If a crash loses the record, recovery finds the outcome in the replicated log.
         """
         if self._open.pop(digest, None) is not None:
             self._unwritten.append(_Record(digest, None, how))
 
     async def flush(self) -> None:
-        """Make what is noted durable."""
+        """Make the buffered records durable."""
         if self._unwritten:
             await self._flushed()
 
@@ -102,6 +102,6 @@ class IntentLog:
             return
         await self._wal.append(_encode(records[0] if len(records) == 1 else records))
         await self._wal.sync()
-        if len(self._wal.files) > 1:  # nearly all of it has ended
-            with suppress(OSError):  # where there is no room, the next write tries again
+        if len(self._wal.files) > 1:  # compact, since nearly all recorded intents have ended
+            with suppress(OSError):  # if the disk is full, the next flush retries
                 await self._wal.replace((_encode([_Record(intent.digest, intent.document) for intent in self.open]),))

@@ -1,7 +1,7 @@
-"""What must hold of CivicTrust in particular.
+"""CivicTrust's properties about revocations, log entries, storage and modes.
 
-Some are folds over what nodes say of themselves while they run; others look at the inventory that the run takes at its end, when every
-node is up again.  `proofs.py` has those that look at documents.  Cost: a few dictionary look-ups per event.
+Some check the nodes' observations during the run.  Others check the inventory taken at the end, when every node is up again.  See also
+`proofs.py` and `acknowledgements.py`.  Cost: a few dictionary look-ups per event.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ __all__ = [
     "WorksAgain",
 ]
 
-PASSING = ("disk-error", "minority", "overloaded")
-"""Modes that end with what caused them."""
+TEMPORARY_MODES = ("disk-error", "minority", "overloaded")
+"""The modes that must end when their cause ends."""
 
 
 @dataclass(frozen=True)
 class RevocationHolds:
-    """From a key's revocation on, by place in the log, no node accepts a signature by it, whatever time the signature claims.
+    """No node accepts a signature by a key at a log index after the key's revocation, whatever time the document claims.
 
     Formula: for all hosts, accepted(index, key) and revoked(key, r) imply index <= r.  Evidence: `accepted-after-revocation`.  Cost: a
     dictionary look-up per event.
@@ -41,7 +41,7 @@ class RevocationHolds:
     name: str = "RevocationHolds"
 
     def start(self) -> _RevocationMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _RevocationMonitor(self.name)
 
 
@@ -50,7 +50,7 @@ class _RevocationMonitor:
     name: str
     revoked: dict[str, int] = field(default_factory=dict)
     highest: dict[str, tuple[int, str, str, int]] = field(default_factory=dict)
-    """Per key the accepted entry with the highest index: (index, request, host, event)."""
+    """The (index, request, host, event) of the highest accepted entry, by key."""
 
     kinds = (Observe,)
     observations = ("accepted", "revoked")
@@ -63,15 +63,15 @@ class _RevocationMonitor:
             index, request, issuer, _ = accepted
             if index > self.highest.get(issuer, (0, "", "", 0))[0]:
                 self.highest[issuer] = (index, request, event.host, event.index)
-            return self._judge(issuer)
+            return self._check_key(issuer)
         revoked = event.values.get("revoked")
         if isinstance(revoked, tuple):
             issuer, index = revoked
             self.revoked.setdefault(issuer, index)
-            return self._judge(issuer)
+            return self._check_key(issuer)
         return None
 
-    def _judge(self, issuer: str) -> Verdict | None:
+    def _check_key(self, issuer: str) -> Verdict | None:
         cut = self.revoked.get(issuer)
         index, request, host, event = self.highest.get(issuer, (0, "", "", 0))
         if cut is None or index <= cut:
@@ -84,7 +84,7 @@ class _RevocationMonitor:
         return Verdict(self.name, Status.INVALID, reason, Evidence("accepted-after-revocation", lines, (), (event,), (host,)))
 
     def finish(self) -> Verdict:
-        """Valid: nothing was accepted too late."""
+        """Return a valid verdict, since nothing was accepted after a revocation."""
         if not self.revoked:
             return Verdict(self.name, Status.VALID, "no key was revoked")
         keys = ", ".join(sorted(self.revoked))
@@ -93,16 +93,16 @@ class _RevocationMonitor:
 
 @dataclass(frozen=True)
 class RevocationIsLogged:
-    """A revocation that the operator was told is done stands in the log.
+    """Every revocation that was acknowledged to the operator is in the replicated log.
 
-    Formula: for every (key, index) that the operator observes as `acknowledged`, some node has observed `revoked` with that key and
-    index by the end of the run.  Evidence: `revocation-lost`.  Cost: a dictionary look-up per event.
+    Formula: for every (key, index) that the operator observes as `acknowledged`, some node observes `revoked` with that key and index by
+    the end of the run.  Evidence: `revocation-lost`.  Cost: a dictionary look-up per event.
     """
 
     name: str = "RevocationIsLogged"
 
     def start(self) -> _AcknowledgedRevocations:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _AcknowledgedRevocations(self.name)
 
 
@@ -110,8 +110,8 @@ class RevocationIsLogged:
 class _AcknowledgedRevocations:
     name: str
     logged: dict[Value, Observe] = field(default_factory=dict)
-    """By key and index, the first node that had it."""
-    told: dict[Value, Observe] = field(default_factory=dict)
+    """The first observation of each logged revocation, by (key, index)."""
+    reported: dict[Value, Observe] = field(default_factory=dict)
 
     kinds = (Observe,)
     observations = ("revoked", "acknowledged")
@@ -121,12 +121,12 @@ class _AcknowledgedRevocations:
             if "revoked" in event.values:
                 self.logged.setdefault(event.values["revoked"], event)
             elif "acknowledged" in event.values:
-                self.told.setdefault(event.values["acknowledged"], event)
+                self.reported.setdefault(event.values["acknowledged"], event)
         return None
 
     def finish(self) -> Verdict:
-        """Invalid if one is missing."""
-        for revocation, event in self.told.items():
+        """Return an invalid verdict if an acknowledged revocation was never logged."""
+        for revocation, event in self.reported.items():
             if revocation not in self.logged:
                 assert isinstance(revocation, tuple)
                 key, index = revocation
@@ -136,36 +136,36 @@ class _AcknowledgedRevocations:
                     if isinstance(other, tuple) and other[0] == key:
                         lines.append(f"{node.time:.3f} s   {node.host} has it at log index {other[1]}")
                 return Verdict(self.name, Status.INVALID, reason, Evidence("revocation-lost", (*lines,), (), (event.index,), (event.host,)))
-        if not self.told:
+        if not self.reported:
             return Verdict(self.name, Status.VALID, "no revocation was acknowledged")
-        return Verdict(self.name, Status.VALID, f"{len(self.told)} revocations were acknowledged, and all are in the log")
+        return Verdict(self.name, Status.VALID, f"{len(self.reported)} revocations were acknowledged, and all are in the log")
 
 
 @dataclass(frozen=True)
 class OnePlacePerRequest:
-    """A request has one document, at one place in the log; so has a suspect document one successor.
+    """Each request has at most one log entry, and each suspect document has at most one successor.
 
-    Formula: nodes that accept documents for the same request, or in place of the same suspect document, accept them at the same index,
-    which is the one that the client was told.  Evidence: `two-places`, `wrong-index`.  Cost: one dictionary entry per document.
+    Formula: all nodes accept a request, or a document's successor, at the same index.  That index is the one returned to the client.
+    Evidence: `two-places`, `wrong-index`.  Cost: one dictionary entry per document.
     """
 
     name: str = "OnePlacePerRequest"
 
-    def start(self) -> _Places:
-        """A fresh monitor."""
-        return _Places(self.name)
+    def start(self) -> _IndexMonitor:
+        """Return a new monitor."""
+        return _IndexMonitor(self.name)
 
 
 @dataclass
-class _Places:
+class _IndexMonitor:
     name: str
     first: dict[tuple[str, Value], tuple[Value, Observe]] = field(default_factory=dict)
     own: dict[tuple[str, tuple[str, Value]], tuple[Value, Observe]] = field(default_factory=dict)
-    """The same for each host."""
+    """Like `first`, but per host."""
     open: dict[int, str] = field(default_factory=dict)
-    """Requests under way, by operation."""
-    told: dict[str, Complete] = field(default_factory=dict)
-    """What clients were told, by request."""
+    """The names of pending requests, by operation."""
+    reported: dict[str, Complete] = field(default_factory=dict)
+    """The clients' completions, by request name."""
 
     kinds = (Invoke, Complete, Observe)
     observations = ("accepted",)
@@ -176,7 +176,7 @@ class _Places:
         elif isinstance(event, Complete) and event.operation in self.open:
             request = self.open.pop(event.operation)
             if event.outcome is Outcome.OK:
-                self.told[request] = event
+                self.reported[request] = event
                 return self._compare(request)
         if not isinstance(event, Observe):
             return None
@@ -184,13 +184,13 @@ class _Places:
         if not isinstance(accepted, tuple):
             return None
         index, request, _, _ = accepted
-        verdict = self._place(("request", request), index, event)
+        verdict = self._check_index(("request", request), index, event)
         verdict = self._compare(request) if verdict is None else verdict
-        return verdict if replaced is None or verdict is not None else self._place(("successor of", replaced), index, event)
+        return verdict if replaced is None or verdict is not None else self._check_index(("successor of", replaced), index, event)
 
     def _compare(self, request: str) -> Verdict | None:
-        """Whether a request stands where its client was told."""
-        answer, (index, accepted) = self.told.get(request), self.first.get(("request", request), (None, None))
+        """Return an invalid verdict if the index returned to the client differs from the accepted index."""
+        answer, (index, accepted) = self.reported.get(request), self.first.get(("request", request), (None, None))
         if answer is None or accepted is None or answer.result == index:
             return None
         lines = [
@@ -200,16 +200,16 @@ class _Places:
         if answer.index < accepted.index:
             lines.reverse()
         evidence = Evidence("wrong-index", (*lines,), (answer.operation,), (accepted.index, answer.index), (accepted.host,))
-        told = f"{answer.process} was told that request {request} stands at log index {answer.result}"
-        reason = f"{told}, and {accepted.host} accepted it at {index}"
+        reported = f"{answer.process} was told that request {request} stands at log index {answer.result}"
+        reason = f"{reported}, and {accepted.host} accepted it at {index}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
-    def _place(self, what: tuple[str, Value], index: Value, event: Observe) -> Verdict | None:
+    def _check_index(self, what: tuple[str, Value], index: Value, event: Observe) -> Verdict | None:
         known, earlier = self.first.setdefault(what, (index, event))
         mine = self.own.setdefault((event.host, what), (index, event))
         if known == index:
             return None
-        if mine[0] != index:  # a host that has both says more than two that differ
+        if mine[0] != index:  # one host with both entries is stronger evidence than two hosts that differ
             known, earlier = mine
         named = f"a {'document for request' if what[0] == 'request' else what[0]} {str(what[1])[:40]}"
         lines = (
@@ -217,48 +217,47 @@ class _Places:
             f"{event.time:.3f} s   {event.host} accepts {named} at log index {index}",
         )
         evidence = Evidence("two-places", lines, (), (earlier.index, event.index), tuple(dict.fromkeys((earlier.host, event.host))))
-        other = "another" if earlier.host == event.host else f"{event.host} one"  # then their logs may differ
+        other = "another" if earlier.host == event.host else f"{event.host} one"  # two hosts' logs may have diverged
         reason = f"{earlier.host} accepted {named} at log index {known}, and {other} at {index}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
-        """Valid: there was no second one."""
+        """Return a valid verdict, since no request had a second entry."""
         requests = sum(kind == "request" for kind, _which in self.first)
         successors = f", and so have {len(self.first) - requests} successors" if requests < len(self.first) else ""
         return Verdict(self.name, Status.VALID, f"{requests} requests have one place each{successors}")
 
 
 CORRUPTING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
-"""Kinds of fault that damage what was durable."""
+"""The fault kinds that corrupt durable data."""
 
 
 @dataclass(frozen=True)
 class FilesIntact:
-    """Every node can use its files unless a disk was made to damage them.
+    """No node finds a damaged file unless a fault has corrupted durable data.
 
-    Formula: a node observes `damaged`, a file and what is wrong with it, only after a fault that corrupts what is durable.  A power loss is
-    none: a name in the store stands for a whole document, and a log can be read, whatever was lost.  Evidence: `damaged-file`.  Cost: a
-    comparison per event.
+    Formula: a node observes `damaged` only after a fault in `CORRUPTING`.  Power loss is not such a fault: stored documents and logs must
+    stay readable after it.  Evidence: `damaged-file`.  Cost: a comparison per event.
     """
 
     name: str = "FilesIntact"
 
-    def start(self) -> _Damage:
-        """A fresh monitor."""
-        return _Damage(self.name)
+    def start(self) -> _DamageMonitor:
+        """Return a new monitor."""
+        return _DamageMonitor(self.name)
 
 
 @dataclass
-class _Damage:
+class _DamageMonitor:
     name: str
     corrupted: str = ""
-    """The first fault that damaged what was durable."""
+    """The kind of the first corrupting fault, or ""."""
 
     kinds = (Incident, Observe)
     observations = ("damaged",)
 
     def feed(self, event: Event) -> Verdict | None:
-        self.corrupted = self.corrupted or _corrupting(event)
+        self.corrupted = self.corrupted or _corrupting_fault(event)
         if not isinstance(event, Observe) or "damaged" not in event.values or self.corrupted:
             return None
         damaged = event.values["damaged"]
@@ -269,33 +268,33 @@ class _Damage:
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
-        """Valid: none was."""
+        """Return a valid verdict, since no damage was unexplained."""
         return Verdict(self.name, Status.VALID, excused(self.corrupted) if self.corrupted else "every node could use its files")
 
 
-def _corrupting(event: Event) -> str:
-    """The kind of fault that damages with this event what was durable; empty if none does."""
+def _corrupting_fault(event: Event) -> str:
+    """Return the fault kind if `event` injects a corrupting fault, else ""."""
     fault = event.detail.get("fault") if isinstance(event, Incident) and event.kind == "strike" else None
     return str(fault) if fault in CORRUPTING else ""
 
 
 @dataclass(frozen=True)
 class Anchored:
-    """Every issued document has its leaf in the transparency log when the run is over.
+    """Every issued document has a leaf in the transparency log by the end of the run.
 
-    A liveness property: the log was up, and a majority of the nodes, for bounded time.  Evidence: `not-anchored`.  Cost: one
-    dictionary entry per document and leaf.
+    This liveness property assumes that the transparency log and a majority of the nodes were up for long enough.  Evidence: `not-anchored`.
+    Cost: one dictionary entry per document and leaf.
     """
 
     name: str = "Anchored"
 
-    def start(self) -> _Leaves:
-        """A fresh monitor."""
-        return _Leaves(self.name)
+    def start(self) -> _AnchoredMonitor:
+        """Return a new monitor."""
+        return _AnchoredMonitor(self.name)
 
 
 @dataclass
-class _Leaves:
+class _AnchoredMonitor:
     name: str
     issued: dict[str, Observe] = field(default_factory=dict)
     leaves: set[bytes] = field(default_factory=set)
@@ -315,7 +314,7 @@ class _Leaves:
         return None
 
     def finish(self) -> Verdict:
-        """Invalid if a document has no leaf."""
+        """Return an invalid verdict if a document has no leaf."""
         if not self.log:
             return Verdict(self.name, Status.UNKNOWN, "no transparency log has published anything")
         missing = {digest: event for digest, event in self.issued.items() if bytes.fromhex(digest) not in self.leaves}
@@ -329,24 +328,24 @@ class _Leaves:
 
 @dataclass(frozen=True)
 class WorksAgain:
-    """In the end no node refuses to work for a reason that is gone: for want of a majority or of memory, or because its disk failed.
+    """No node is still in the mode `minority`, `overloaded` or `disk-error` at the end of the run.
 
-    A liveness property.  A damaged log and a wrong clock last until somebody mends them, so nothing is said of these modes.  Evidence:
-    `mode`.  Cost: one look at each mode that is told.
+    This is a liveness property.  It ignores `read-only` and `grace`, which last until the log or the clock is repaired.  Evidence: `mode`.
+    Cost: one dictionary update per mode change.
     """
 
     name: str = "WorksAgain"
 
-    def start(self) -> _Modes:
-        """A fresh monitor."""
-        return _Modes(self.name)
+    def start(self) -> _ModeMonitor:
+        """Return a new monitor."""
+        return _ModeMonitor(self.name)
 
 
 @dataclass
-class _Modes:
+class _ModeMonitor:
     name: str
-    told: dict[str, Observe] = field(default_factory=dict)
-    """By node, what it said last of its mode since it was started."""
+    reported: dict[str, Observe] = field(default_factory=dict)
+    """Each node's latest `mode` observation since its last start."""
 
     kinds = (Observe,)
     observations = ("mode", "phase")
@@ -354,67 +353,67 @@ class _Modes:
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Observe):
             if "mode" in event.values:
-                self.told[event.host] = event
+                self.reported[event.host] = event
             elif event.values.get("phase") == "recovery":
-                self.told.pop(event.host, None)
+                self.reported.pop(event.host, None)
         return None
 
     def finish(self) -> Verdict:
-        """Invalid if a node is in a mode that should have ended."""
-        for host, event in self.told.items():
+        """Return an invalid verdict if a node is still in a temporary mode."""
+        for host, event in self.reported.items():
             mode = event.values["mode"]
-            if mode in PASSING:
+            if mode in TEMPORARY_MODES:
                 reason = f"{host} has been in the mode {mode} since {event.time:.3f} s, though all faults have ended"
                 lines = (f"{event.time:.3f} s   {host} tells its mode: {mode}",)
                 return Verdict(self.name, Status.INVALID, reason, Evidence("mode", lines, (), (event.index,), (host,)))
-        others = {host: event.values["mode"] for host, event in self.told.items() if event.values["mode"] != "normal"}
+        others = {host: event.values["mode"] for host, event in self.reported.items() if event.values["mode"] != "normal"}
         lasting = "; ".join(f"{host} is in the mode {mode}, which lasts until somebody mends it" for host, mode in others.items())
         return Verdict(self.name, Status.VALID, lasting or "no node refuses to work")
 
 
 @dataclass(frozen=True)
 class LoggedIsStored:
-    """What the log speaks of is there: a majority of nodes has every document of the ledger.
+    """Every document in the ledger is stored on a majority of the nodes.
 
-    Formula: at no moment do more than half of the nodes lack the same document (they observe `absent`), and in the inventory the nodes
-    whose store holds a document that is in any ledger are more than half.  Evidence: `log-without-document`.  Cost: one look at what
-    nodes lack.
+    Formula: at no moment do more than half of the nodes observe the same document as `absent`.  In the inventory, every document in any
+    ledger is in more than half of the stores.  Evidence: `log-without-document`.  Cost: linear in the absent documents per event, and in
+    the inventory.
     """
 
     name: str = "LoggedIsStored"
 
     def start(self) -> _StoredMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _StoredMonitor(self.name)
 
 
 @dataclass(frozen=True)
 class NothingPartial:
-    """No issuance is left half done: every stored document has its place in the log, and no intent is open.
+    """No issuance is left half done: every stored document is in the log, and no intent is open.
 
-    Judged on the inventory, after recovery had bounded time in which a majority was up; so it is a liveness property.  Evidence:
-    `document-without-log`, `open-intent`.  Cost: linear in the inventory.
+    This liveness property is checked on the inventory, after the recovery phase.  Evidence: `document-without-log`, `open-intent`.  Cost:
+    linear in the inventory.
     """
 
     name: str = "NothingPartial"
 
     def start(self) -> _PartialMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _PartialMonitor(self.name)
 
 
 @dataclass(frozen=True)
 class CopiesEverywhere:
-    """In the end every node has the documents that its log speaks of, so that any of them can show them when it leads.
+    """At the end of the run, every node stores all the documents in its ledger, so that it can serve them as leader.
 
-    A liveness property, judged on the inventory: who was down gets what it lacks.  Nothing is demanded after a fault that damages what was
-    durable, since a damaged copy may be noticed by the inventory only.  Evidence: `no-copy`.  Cost: linear in the inventory.
+    This liveness property is checked on the inventory.  It is skipped after a corrupting fault, because the inventory itself may be the
+    first to notice a damaged copy.  Evidence: `no-copy`.  Cost: linear in the inventory.
     """
 
     name: str = "CopiesEverywhere"
 
     def start(self) -> _CopiesMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _CopiesMonitor(self.name)
 
 
@@ -429,14 +428,14 @@ class _Holdings(NamedTuple):
 
 @dataclass
 class _InventoryMonitor:
-    """Waits for the inventory."""
+    """Base class of the monitors that check the result of the `inventory` operation."""
 
     name: str
     open: set[int] = field(default_factory=set)
     taken: bool = False
 
-    orderly: ClassVar[str]
-    """What is true of an inventory with which nothing is wrong."""
+    valid_reason: ClassVar[str]
+    """The end of the reason in a valid verdict."""
 
     kinds: ClassVar[tuple[type[Event], ...]] = (Invoke, Complete)
 
@@ -447,9 +446,9 @@ class _InventoryMonitor:
             return None
         assert isinstance(event.result, tuple)
         self.taken = True
-        return self.judge(event, [_Holdings(*row) for row in event.result])
+        return self.check_inventory(event, [_Holdings(*row) for row in event.result])
 
-    def judge(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         raise NotImplementedError
 
     def invalid(self, kind: str, reason: str, event: Complete, node: _Holdings) -> Verdict:
@@ -457,10 +456,10 @@ class _InventoryMonitor:
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
-        """Valid if an inventory was taken."""
+        """Return a valid verdict if an inventory was taken, else `unknown`."""
         if not self.taken:
             return Verdict(self.name, Status.UNKNOWN, "the inventory failed" if self.open else "no inventory was taken")
-        return Verdict(self.name, Status.VALID, f"in the inventory {self.orderly}")
+        return Verdict(self.name, Status.VALID, f"in the inventory {self.valid_reason}")
 
 
 @dataclass
@@ -468,9 +467,9 @@ class _StoredMonitor(_InventoryMonitor):
     absent: dict[str, tuple[Value, ...]] = field(default_factory=dict)
     nodes: dict[str, None] = field(default_factory=dict)
     accepted: dict[Value, tuple[Value, str]] = field(default_factory=dict)
-    """By digest, where a document stands in the log, and the first node that had it there."""
+    """The log index of each digest and the first node that accepted it."""
 
-    orderly = "a majority of the nodes stores each document that a log speaks of"
+    valid_reason = "a majority of the nodes stores each document that a log speaks of"
     kinds = (Observe, Invoke, Complete)
     observations = ("role", "accepted", "absent")
 
@@ -482,15 +481,15 @@ class _StoredMonitor(_InventoryMonitor):
             if isinstance(accepted, tuple):
                 self.accepted.setdefault(accepted[3], (accepted[0], event.host))
             absent = event.values.get("absent")
-            return self._lacking(event, absent) if isinstance(absent, tuple) else None
+            return self._check_absent(event, absent) if isinstance(absent, tuple) else None
         return super().feed(event)
 
-    def _lacking(self, event: Observe, absent: tuple[Value, ...]) -> Verdict | None:
+    def _check_absent(self, event: Observe, absent: tuple[Value, ...]) -> Verdict | None:
         self.absent[event.host] = absent
         for digest in absent:
             without = tuple(host for host, digests in self.absent.items() if digest in digests)
             if 2 * len(without) > len(self.nodes):
-                # A copy that was found damaged is missed as well, whether the log speaks of it or not.
+                # A damaged copy is reported as absent even if its document was never logged.
                 index, host = self.accepted.get(digest, (None, ""))
                 logged = "" if index is None else f", which {host} accepted at log index {index}"
                 reason = f"{len(without)} of {len(self.nodes)} nodes lack document {str(digest)[:8]}{logged}: {', '.join(without)}"
@@ -498,7 +497,7 @@ class _StoredMonitor(_InventoryMonitor):
                 return Verdict(self.name, Status.INVALID, reason, Evidence("log-without-document", lines, (), (event.index,), without))
         return None
 
-    def judge(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         stored = {node.host: frozenset(node.stored) for node in nodes}
         for node in nodes:
             for digest in node.logged:
@@ -512,9 +511,9 @@ class _StoredMonitor(_InventoryMonitor):
 
 @dataclass
 class _PartialMonitor(_InventoryMonitor):
-    orderly = "each stored document is in the log of some node, and no intent is open"
+    valid_reason = "each stored document is in the log of some node, and no intent is open"
 
-    def judge(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         logged = {digest: node.host for node in nodes for digest in node.logged}
         for node in nodes:
             for digest in node.stored:
@@ -529,20 +528,20 @@ class _PartialMonitor(_InventoryMonitor):
 @dataclass
 class _CopiesMonitor(_InventoryMonitor):
     corrupted: str = ""
-    """The first fault that damaged what was durable."""
+    """The kind of the first corrupting fault, or ""."""
 
-    orderly = "each node stores the documents that its log speaks of"
+    valid_reason = "each node stores the documents that its log speaks of"
     kinds = (Incident, Invoke, Complete)
 
     def feed(self, event: Event) -> Verdict | None:
-        self.corrupted = self.corrupted or _corrupting(event)
+        self.corrupted = self.corrupted or _corrupting_fault(event)
         return super().feed(event)
 
     def finish(self) -> Verdict:
-        """Valid as well if nothing was demanded."""
+        """Return a valid verdict after a corrupting fault, which skips the check.  Otherwise defer to the base class."""
         return Verdict(self.name, Status.VALID, excused(self.corrupted)) if self.corrupted else super().finish()
 
-    def judge(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         for node in [] if self.corrupted else nodes:
             stored = frozenset(node.stored)
             for digest in node.logged:

@@ -1,5 +1,4 @@
-"""Planted bugs of issuing, keys, snapshots and the transparency log; `mutants.py` has those of Raft and the store, and says how they
-work."""
+"""Planted bugs in issuing, keys, snapshots and the transparency log.  See `mutants.py` for the conventions and the other bugs."""
 
 from __future__ import annotations
 
@@ -42,32 +41,32 @@ __all__ = [
 
 
 class IndexBeforeCommit(CivicTrust):
-    """A document is acknowledged with its log index as soon as the leader has appended it, before a majority has.
+    """The leader acknowledges a document as soon as it has appended the entry, before the entry is committed.
 
-    The index is known at once, so why should the client wait?  If the leader dies then, its successor gives the index to another document.
+    If the leader then crashes, the next leader gives that index to another document.
 
-    Minimal trigger: 2 actions (issue; the leader dies before it sends the entry).
+    Minimal trigger: 2 actions (issue; the leader crashes before it sends the entry).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801  # the attribute that it overrides
-        """Answers with the place of the entry."""
+        """A node that replies before the commit."""
 
         async def append(self, signed: Signed) -> tuple[str, Value]:
-            """Does not wait."""
+            """Return the entry's index without waiting for the commit."""
             command = Request(signed.document.request, 0, issue_command(signed, self.time()))
             place = self.raft.core.propose(trio.current_time(), command)
             return ("retry", "no leader") if place is None else ("issued", place[0])
 
         async def conclude(self, signed: Signed, outcome: tuple[str, Value]) -> tuple[str, Value]:
-            """The document stays, since it is as good as committed."""
+            """End the intent as committed without checking the ledger."""
             await self.intents.end(signed.digest, "committed")
             return outcome
 
 
-class _OwnOpinion(Administration):
-    """Revokes in memory."""
+class _LocalRevocation(Administration):
+    """Applies revocations to the local ledger without logging them."""
 
     async def _log(self, request: str, command: tuple[Value, ...]) -> Value:
         if not str(command[0]).startswith(("revoke", "replace")):
@@ -77,9 +76,9 @@ class _OwnOpinion(Administration):
 
 
 class RevocationOnLeaderOnly(CivicTrust):
-    """A revocation takes effect on the leader at once, and nowhere else.
+    """A revocation bypasses the log and takes effect only on the leader.
 
-    It had to be fast, so it went around the log.  The next leader accepts the stolen key again.
+    The next leader accepts the stolen key again.
 
     Minimal trigger: 1 action (a key is stolen and revoked).
     """
@@ -87,29 +86,29 @@ class RevocationOnLeaderOnly(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the hasty revocation."""
+        """A node that revokes keys locally."""
 
-        administration_class = _OwnOpinion
+        administration_class = _LocalRevocation
 
 
 class _ClaimedTime(Ledger):
-    """Judges a signature by the time that it claims."""
+    """Checks a signature at the time that its document claims."""
 
     def place(self, index: int, at: float) -> int:
-        """Where the log was at that time."""
+        """Return the log index that corresponds to the claimed time."""
         found = self.index_at(at)
         return index if found is None else found
 
     def objection(self, signed: Signed) -> str | None:
-        """None for what is older than the revocation, as it says itself."""
+        """Accept a document that claims to predate the revocation."""
         document = signed.document
         return self.refusal(document.signer, signed.digest, signed.signature, self.place(1 << 62, document.issued_at))
 
 
 class SignerTimeTrusted(CivicTrust):
-    """Whether a key counted is decided by the time at which a document says that it was signed.
+    """A key's validity is checked at the signing time that the document claims, not at its log index.
 
-    Documents from before the theft should stay valid, and each says when it was signed.  So does the thief's.
+    A thief can backdate documents to before the revocation.
 
     Minimal trigger: 1 action (a key is stolen and revoked).
     """
@@ -117,12 +116,12 @@ class SignerTimeTrusted(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """Passes the claim on."""
+        """A node that trusts the claimed time."""
 
         ledger_class = _ClaimedTime
 
         async def append(self, signed: Signed) -> tuple[str, Value]:
-            """With the signer's time instead of the leader's."""
+            """Log the document with the signer's time instead of the leader's."""
             command = issue_command(signed, signed.document.issued_at)
             result = (await self.raft.propose(Request(signed.document.request, 0, command))).result
             assert isinstance(result, tuple)
@@ -130,16 +129,16 @@ class SignerTimeTrusted(CivicTrust):
 
 
 class _CheckedOnce(Ledger):
-    """Believes that the leader has looked."""
+    """Checks for revocation only before an entry is proposed."""
 
     def is_revoked(self, issuer: str, index: int) -> bool:
         return index == 1 << 62 and super().is_revoked(issuer, index)
 
 
 class KeyCheckedBeforeSigning(CivicTrust):
-    """The leader checks the key when a request comes, and nobody checks it again when the entry takes its place in the log.
+    """The leader checks the key when a request arrives, but the ledger does not check it again when applying the entry.
 
-    Checking twice looked like waste.  What was under way when the key was revoked gets its place behind the revocation.
+    A document that is in flight during the revocation is accepted after it.
 
     Minimal trigger: 1 action (a key is stolen and revoked).
     """
@@ -147,22 +146,22 @@ class KeyCheckedBeforeSigning(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the trusting ledger."""
+        """A node whose ledger skips the second check."""
 
         ledger_class = _CheckedOnce
 
 
-class _Forgiving(Ledger):
-    """Its snapshots know no revocations."""
+class _DropsRevocations(Ledger):
+    """Omits revocations from its snapshots."""
 
     def kept_revocations(self) -> dict[str, int]:
         return {}
 
 
 class RevocationsNotInSnapshot(CivicTrust):
-    """A node that begins with a snapshot has forgotten which keys were revoked.
+    """Snapshots omit the revoked keys.
 
-    The field was added to the ledger, and not to its snapshot.  Nothing is wrong until the log has been compacted and the node restarts.
+    A node that restarts after log compaction accepts a revoked key again.
 
     Minimal trigger: 2 actions (a key is stolen and revoked; all nodes lose power).
     """
@@ -170,48 +169,48 @@ class RevocationsNotInSnapshot(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the forgiving ledger."""
+        """A node whose snapshots omit revocations."""
 
-        ledger_class = _Forgiving
+        ledger_class = _DropsRevocations
 
 
-class _FreshSessions(SessionTable):
-    """Is left out of snapshots."""
+class _UnsavedSessions(SessionTable):
+    """A session table that is omitted from snapshots."""
 
     def rows(self) -> tuple[tuple[str, int, Value], ...]:
         return ()
 
 
 class SessionsNotInSnapshot(CivicTrust):
-    """The table of requests that have taken effect is missing from the snapshot, and the ledger does not look either.
+    """Snapshots omit the session table, and the ledger does not detect duplicates either.
 
-    A request that is repeated after a restart is carried out again.
+    A request that is retried after a restart takes effect twice.
 
-    Minimal trigger: 3 actions (issue; the leader dies before it answers; the others restart from their snapshots).
+    Minimal trigger: 3 actions (issue; the leader crashes before it answers; the others restart from their snapshots).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """With sessions that a snapshot forgets."""
+        """A node whose snapshots omit sessions."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """With such sessions."""
+            """A Raft node whose snapshots omit sessions."""
 
-            session_class = _FreshSessions
+            session_class = _UnsavedSessions
 
         class ledger_class(Ledger):  # noqa: N801
-            """Takes every entry for a new one."""
+            """A ledger that treats every entry as new."""
 
             def find(self, request: str) -> None:
-                """Nothing is known."""
+                """Never find a request."""
 
             def repeated(self, entry: object) -> None:
-                """Nothing is repeated."""
+                """Never detect a duplicate."""
 
 
 class _CutFirst(RaftStorage):
-    """Cuts the log, then writes what replaces it."""
+    """Compacts the log before it writes the snapshot."""
 
     async def save_snapshot(self, persist: Persist, snapshot: Snapshot) -> None:
         await self.cut_log(persist)
@@ -219,26 +218,26 @@ class _CutFirst(RaftStorage):
 
 
 class LogCutBeforeSnapshot(CivicTrust):
-    """The log is cut before the snapshot that replaces it is durable.
+    """The log is compacted before the snapshot that replaces it is durable.
 
-    Disks were full, so the order was changed to make room first.  A node that dies in between has neither.
+    A node that crashes in between has neither the entries nor the snapshot.
 
-    Minimal trigger: 2 actions (issue; a node dies while it writes a snapshot).
+    Minimal trigger: 2 actions (issue; a node crashes while it writes a snapshot).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the hasty storage."""
+        """A node that compacts its log first."""
 
         storage_class = _CutFirst
 
 
 class _Renaming(Administration):
-    """Gives each successor a name of its own."""
+    """Gives a successor a different request name in each term."""
 
     async def reissue(self, digest: str) -> Value:
-        """Whoever is asked makes another document."""
+        """Issue a successor without checking for an existing one."""
         await self._node.read_barrier()
         entry = self._node.ledger.entry(digest)
         content = None if entry is None else await self._node.archive.content(digest)
@@ -253,32 +252,31 @@ class _Renaming(Administration):
 
 
 class SecondSuccessor(CivicTrust):
-    """A suspect document that is issued anew gets a second successor if the request is repeated.
+    """Retrying a reissue gives a suspect document a second successor.
 
-    Each attempt makes a document with a serial number of its own.  The operator got no answer and asked the next leader: now two documents
-    replace one.
+    Each leader picks its own name for the successor.  If the operator gets no answer and asks the next leader, two documents replace one.
 
-    Minimal trigger: 3 actions (a key is stolen; issue; the leader dies before it answers that the document was issued anew).
+    Minimal trigger: 3 actions (a key is stolen; issue; the leader crashes before it answers the reissue).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """With successors that are never the same."""
+        """A node that does not deduplicate successors."""
 
         administration_class = _Renaming
 
         class ledger_class(Ledger):  # noqa: N801
-            """Knows requests only."""
+            """A ledger that deduplicates by request name only."""
 
             def successor(self, digest: str) -> None:
-                """Nobody asks."""
+                """Never find a successor."""
 
 
 class CheckpointBeforeLeaves(CivicTrust):
-    """The transparency log signs and publishes a checkpoint whose leaves are not durable yet.
+    """The transparency log publishes a checkpoint before its leaves are durable.
 
-    Signing is quick and syncing is not.  After a power loss the log has fewer leaves than it has promised to the world.
+    After a power loss, the log has fewer leaves than it published.
 
     Minimal trigger: 2 actions (issue; the log's host loses power).
     """
@@ -286,40 +284,40 @@ class CheckpointBeforeLeaves(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class log(TransparencyLog):  # noqa: N801
-        """Leaves syncing to the operating system."""
+        """A log that never syncs."""
 
         async def sync(self) -> None:
-            """Some day."""
+            """Skip the fsync."""
 
 
 class SecondLeafAfterCrash(CivicTrust):
-    """The transparency log forgets with a crash which documents it has, though it keeps them.
+    """The transparency log detects repeated submissions with an in-memory table that is not rebuilt after a crash.
 
-    Repeated submissions were filtered by a table in memory.  After a restart a document that is submitted again stands in the log twice.
+    A document that is resubmitted after a restart gets a second leaf.
 
-    Minimal trigger: 2 actions (issue; the log's host dies before it answers).
+    Minimal trigger: 2 actions (issue; the log's host crashes before it answers).
     """
 
     minimal: ClassVar[int] = 2
 
     class log(TransparencyLog):  # noqa: N801
-        """With a table that does not survive."""
+        """A log whose duplicate filter is lost in a crash."""
 
         async def recover(self) -> None:
-            """Begins with an empty table."""
+            """Recover with an empty duplicate filter."""
             await super().recover()
             self._known: set[bytes] = set()
 
         def without_leaf(self, digests: object) -> tuple[bytes, ...]:
-            """Those that this table does not have."""
+            """Return the digests not seen since the last start."""
             assert isinstance(digests, tuple | list)
             fresh = tuple(digest for digest in dict.fromkeys(digests) if digest not in self._known)
             self._known.update(fresh)
             return fresh
 
 
-class _FromNowOn(Ledger):
-    """Looks for the place of a theft, and finds the present one."""
+class _IgnoresTheftTime(Ledger):
+    """Maps the time of a theft to the current index."""
 
     def index_at(self, time: float) -> int | None:
         return self.index if super().index_at(time) is not None else None
@@ -328,8 +326,7 @@ class _FromNowOn(Ledger):
 class ForgedStaysValid(CivicTrust):
     """Documents are suspect from a key's revocation on, not from its theft on.
 
-    After that nothing can be signed with the key anyway, so the list of suspect documents is always empty, which everybody took for good
-    news.  What the thief had issued meanwhile counts for ever.
+    A revoked key signs nothing, so no document ever becomes suspect.  The thief's documents stay valid.
 
     Minimal trigger: 1 action (a key is stolen and revoked).
     """
@@ -337,33 +334,32 @@ class ForgedStaysValid(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the late cut."""
+        """A node that ignores the time of the theft."""
 
-        ledger_class = _FromNowOn
+        ledger_class = _IgnoresTheftTime
 
 
 class CopiesNotFetched(CivicTrust):
-    """A node that begins with a snapshot does not ask for the documents that it lacks.
+    """A node that restores a snapshot does not fetch the documents that it lacks.
 
-    Whoever replays the log meets each document and fetches it.  Who gets a snapshot meets none.  All goes well until this node leads, or
-    the others lose their copies.
+    Only replayed log entries trigger a fetch.  The gap goes unnoticed until this node leads or the others lose their copies.
 
-    Minimal trigger: 2 actions (issue; a node is down meanwhile, and the others cut their logs).
+    Minimal trigger: 2 actions (issue; a node is down meanwhile, and the others compact their logs).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Content with the snapshot."""
+        """A node that fetches nothing after a snapshot."""
 
         async def restore(self, index: int, data: bytes) -> None:
-            """The ledger, and no documents."""
+            """Restore the ledger, then forget which documents are missing."""
             await super().restore(index, data)
             self.archive.absent.clear()
 
 
 class _PresentTree(LogState):
-    """Proves a leaf's place in the tree as it is now."""
+    """Builds inclusion proofs against the latest tree."""
 
     def receipt(self, digest: bytes) -> bytes | None:
         receipt = super().receipt(digest)
@@ -374,10 +370,9 @@ class _PresentTree(LogState):
 
 
 class ReceiptOverLaterTree(CivicTrust):
-    """A receipt has the checkpoint that first covered its document, and a proof for the latest one.
+    """A receipt combines the first checkpoint that covered its document with a proof for the latest checkpoint.
 
-    With a single checkpoint the two are the same, as in every test that somebody writes by hand.  With the next one all earlier receipts
-    are worthless.
+    The two match until the next checkpoint is published.  Then every earlier document's receipt fails to verify.
 
     Minimal trigger: 2 actions (issue; issue again when the first is anchored).
     """
@@ -385,34 +380,34 @@ class ReceiptOverLaterTree(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class log(TransparencyLog):  # noqa: N801
-        """With the mixed receipts."""
+        """A log that returns mismatched receipts."""
 
         state_class = _PresentTree
 
 
 class FullLogIgnored(CivicTrust):
-    """When its disk takes nothing, the transparency log accepts the submission all the same.
+    """The transparency log accepts a submission although writing it to disk failed.
 
-    The error is caught and logged, as errors are.  The tree has leaves then that no disk has, and is shorter after a restart.
+    The new leaves exist only in memory, so the tree shrinks after a restart.
 
-    Minimal trigger: 3 actions (the disk of the log's host is full; issue; that host dies when it has published the leaf).
+    Minimal trigger: 3 actions (the log's disk fills up; issue; the log's host crashes after publishing the leaf).
     """
 
     minimal: ClassVar[int] = 3
 
     class log(TransparencyLog):  # noqa: N801
-        """With the caught error."""
+        """A log that ignores write errors."""
 
         async def keep(self, record: bytes) -> bool:
-            """Whether or not it was kept."""
+            """Report success even if the write failed."""
             await super().keep(record)
             return True
 
 
 class NameReuseAcknowledged(CivicTrust):
-    """A request whose name is known is acknowledged without a look at its document.
+    """A request with a known name is acknowledged without comparing the documents.
 
-    A known name was taken to mean a retry.  A second client that picks the same name is told that its document is issued, and it is not.
+    A second client that picks the same name is told that its document was issued, but it was not.
 
     Minimal trigger: 2 actions (claim a name; claim it for another document).
     """
@@ -420,7 +415,7 @@ class NameReuseAcknowledged(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Compares no documents."""
+        """A node that treats every known name as a retry."""
 
         async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:  # noqa: ARG002
             """Return the ledger's answer unchecked."""
@@ -428,9 +423,9 @@ class NameReuseAcknowledged(CivicTrust):
 
 
 class OlderKeyResumes(CivicTrust):
-    """Revoking the active key makes its predecessor active again, if that is still in its overlap.
+    """Revoking the active key reactivates its predecessor, if that key is still in its overlap.
 
-    The issuer was meant to always have a key.  But both keys are in the same stolen backup, so the thief can go on signing.
+    If both keys were in the same stolen backup, the thief can keep signing.
 
     Minimal trigger: 2 actions (rotate with an overlap; revoke the new key).
     """
@@ -469,9 +464,9 @@ class FutureTheftAccepted(CivicTrust):
 
 
 class KeyNameIsSession(CivicTrust):
-    """The Raft session of a rotation is named after the new key only.
+    """The Raft session name of a rotation omits the public key.
 
-    A later rotation that picks the same name gets the first one's answer from the session table.  It is acknowledged and changes nothing.
+    A later rotation that reuses the key's name gets the first result from the session table.  It is acknowledged but changes nothing.
 
     Minimal trigger: 2 actions (rotate; rotate to a key of the same name).
     """
@@ -479,7 +474,7 @@ class KeyNameIsSession(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Confuses rotations."""
+        """A node whose rotations can share a session."""
 
         class administration_class(Administration):  # noqa: N801
             """Leaves the public key out of the session."""

@@ -1,11 +1,11 @@
-"""Issuers' keys: Ed25519 (RFC 8032), whose signatures are deterministic, so issuing a document twice gives the same bytes.
+"""Issuers' signing keys.  Ed25519 (RFC 8032) is deterministic, so issuing a document twice gives the same bytes.
 
-Verification is a pure function and is remembered: replicas in one process verify each signature once, and the process that made it never.
+Verification is cached, so replicas in one process verify each signature once.  Recent signatures made in this process are not verified
+again.
 
-Every node can sign with every key.  The keys that an installation begins with follow from its passphrase.  Later ones are introduced
-through the log, where their secrets stand *sealed*: encrypted under a key that follows from the passphrase, too.  Neither the log nor a
-snapshot nor a checkpoint shows a secret to somebody who does not have the passphrase.  Public keys let anybody try guesses at the
-passphrase, so a real installation needs one that cannot be guessed: 128 random bits or more.
+Every node can sign with every key.  The initial keys are derived from the installation's passphrase.  Later keys are added through the log
+with their secrets *sealed*, that is, encrypted with another key derived from the passphrase.  Logs, snapshots and checkpoints therefore
+reveal no secrets.  Public keys allow offline guessing of the passphrase, so a real installation needs at least 128 random bits.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from cryptography.exceptions import InvalidSignature, InvalidTag
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 
-PASSPHRASE = "civictrust"  # noqa: S105  # the keys of a simulation
+PASSPHRASE = "civictrust"  # noqa: S105  # for simulations only
 
 SECRET_SIZE = 32
 NONCE_SIZE = 12
@@ -28,15 +28,15 @@ __all__ = ["KeyRing", "public_of", "sign", "verify"]
 
 
 REMEMBERED = 4096
-"""Signatures made here."""
+"""The number of locally made signatures to cache."""
 
 _made: dict[tuple[bytes, bytes], bytes] = {}
-"""By public key and message, oldest first."""
+"""Locally made signatures by (public key, message), oldest first."""
 
 
 @lru_cache(maxsize=REMEMBERED)
 def sign(secret: bytes, message: bytes) -> bytes:
-    """A 64-byte signature by the holder of a 32-byte secret."""
+    """Return the 64-byte signature of `message` with a 32-byte secret."""
     signature = _private(secret).sign(message)
     if len(_made) >= REMEMBERED:
         del _made[next(iter(_made))]
@@ -51,7 +51,7 @@ def _private(secret: bytes) -> Ed25519PrivateKey:
 
 @lru_cache(maxsize=16384)
 def verify(public: bytes, message: bytes, signature: bytes) -> bool:
-    """True if the signature is by the holder of the secret that belongs to this 32-byte public key."""
+    """Return True if `signature` is valid for `message` and the 32-byte public key."""
     if _made.get((public, message)) == signature:
         return True
     try:
@@ -63,10 +63,10 @@ def verify(public: bytes, message: bytes, signature: bytes) -> bool:
 
 @lru_cache(maxsize=64)
 def public_of(secret: bytes) -> bytes:
-    """The public key, 32 bytes, that belongs to a secret.
+    """Return the 32-byte public key of a secret.
 
     Raises:
-        ValueError: the secret does not have 32 bytes.
+        ValueError: The secret is not 32 bytes long.
     """
     if len(secret) != SECRET_SIZE:
         raise ValueError(f"an Ed25519 secret has {SECRET_SIZE} bytes, and this one has {len(secret)}")
@@ -74,66 +74,65 @@ def public_of(secret: bytes) -> bytes:
 
 
 class KeyRing:
-    """The issuers' keys of one installation, made from a passphrase so that every node has the same.
+    """The issuers' keys of one installation, derived from a passphrase so that every node has the same keys.
 
-    `secrets` and `public` are by key id; the id of an issuer's first key is the issuer's name.  A real installation would keep the secrets
-    in hardware; that they can be copied is what the key compromise fault is about.
+    `secrets` and `public` are indexed by key id.  The id of an issuer's first key is the issuer's name.  Secrets are held in memory, not in
+    hardware, so the key compromise fault can copy them.
 
-    `registrar` is the secret with which the nodes sign what they say about keys and places in the log (`verification.py`), and
-    `registrar_public` its public key.  It belongs to no issuer and signs no document.
+    `registrar` is the secret that signs the ledger extracts in bundles (see `verification.py`), and `registrar_public` is its public key.
+    It belongs to no issuer and signs no document.
     """
 
     def __init__(self, issuers: tuple[str, ...], passphrase: str = PASSPHRASE) -> None:
         self.secrets = {issuer: sha256(f"{passphrase}/{issuer}".encode()).digest() for issuer in issuers}
         self.public = {issuer: public_of(secret) for issuer, secret in self.secrets.items()}
         self._master = sha256(b"civictrust installation\0" + passphrase.encode()).digest()
-        self.registrar = self._derived(b"registrar")
+        self.registrar = self._derive(b"registrar")
         self.registrar_public = public_of(self.registrar)
 
     def own(self) -> KeyRing:
-        """A ring with the same keys for one node, which can take further ones without changing this ring."""
+        """Return a copy for one node.  Adding keys to the copy does not change this ring."""
         ring = KeyRing.__new__(type(self))
         ring.__dict__.update(self.__dict__)
         ring.secrets, ring.public = dict(self.secrets), dict(self.public)
         return ring
 
     def take(self, key: str, sealed: bytes) -> None:
-        """Open a sealed secret and keep it under its key id.
+        """Unseal a secret and add it under the id `key`.
 
         Raises:
-            ValueError: it was not sealed for this key by this installation.
+            ValueError: It was sealed for another key or by another installation.
         """
         secret = self.unseal(key, sealed)
         self.secrets[key], self.public[key] = secret, public_of(secret)
 
     def take_all(self, sealed: Mapping[str, bytes]) -> None:
-        """`take` every key that this ring does not have yet; by key id, as `Ledger.sealed` gives them."""
+        """Unseal and add every key that this ring lacks.  `sealed` is the result of `Ledger.sealed`."""
         for key, secret in sealed.items():
             if key not in self.secrets:
                 self.take(key, secret)
 
     def seal(self, key: str, secret: bytes) -> bytes:
-        """A key's secret, encrypted for the nodes of this installation: ChaCha20-Poly1305 (RFC 8439), bound to the key's id.
+        """Encrypt a secret for this installation's nodes with ChaCha20-Poly1305 (RFC 8439), bound to the key's id.
 
-        Sealing twice gives the same bytes.  The nonce is a MAC of id and secret, so no nonce serves for two secrets, even if one id is
-        tried with several.
+        Sealing is deterministic.  The nonce is a MAC of the id and the secret, so two secrets never share a nonce, even under one id.
         """
         public_of(secret)
-        nonce = hmac.digest(self._derived(b"nonce"), key.encode() + b"\0" + secret, "sha256")[:NONCE_SIZE]
-        return nonce + ChaCha20Poly1305(self._derived(b"seal")).encrypt(nonce, secret, key.encode())
+        nonce = hmac.digest(self._derive(b"nonce"), key.encode() + b"\0" + secret, "sha256")[:NONCE_SIZE]
+        return nonce + ChaCha20Poly1305(self._derive(b"seal")).encrypt(nonce, secret, key.encode())
 
     def unseal(self, key: str, sealed: bytes) -> bytes:
-        """The secret that was sealed under this key id.
+        """Decrypt a secret that was sealed under the id `key`.
 
         Raises:
-            ValueError: it was not sealed for this key by this installation.
+            ValueError: It was sealed for another key or by another installation.
         """
         try:
-            return ChaCha20Poly1305(self._derived(b"seal")).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], key.encode())
+            return ChaCha20Poly1305(self._derive(b"seal")).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], key.encode())
         except (InvalidTag, ValueError) as error:
             raise ValueError(
                 f"the secret of key {key} cannot be opened: it was sealed for another key or with another passphrase"
             ) from error
 
-    def _derived(self, purpose: bytes) -> bytes:
+    def _derive(self, purpose: bytes) -> bytes:
         return hmac.digest(self._master, purpose, "sha256")

@@ -1,38 +1,37 @@
-"""The ledger: what the replicated log means.
+"""The ledger: CivicTrust's deterministic replicated state machine.
 
-A deterministic state machine.  Commands are tuples of plain values; `key` is the id of a key, and the id of an issuer's first key is the
-issuer's name.
+Commands are tuples of plain values.  `key` is a key id, and the id of an issuer's first key is the issuer's name.
 
-``("issue", request, key, digest, signature)``, or with two more: ``at, replaces``
-    a document takes its place in the log, unless its signature is bad, its key does not count here, or its request was aborted;
-    in the longer form a request that was issued before gets the index of its document, and so does a second successor of a suspect document
+``("issue", request, key, digest, signature)``, optionally followed by ``at, replaces``
+    Issue a document, unless its signature is bad, its key is not valid at this index or its request was aborted.
+    In the longer form, a repeated request or a second successor gets the index of the existing document.
 ``("abort", request, digest)``
-    no document will be issued for this request, unless one already was
+    Prevent the request from being issued, unless it already was.
 ``("revoke", key)`` or ``("revoke", key, since)``
-    from this entry on no signature by that key is accepted, whatever time it claims; documents that it signed since that time are suspect
+    Reject the key's signatures in all later entries.  Its documents from the time `since` on become suspect.
 ``("register", key, issuer, public, sealed, at)``
-    the first key of an issuer, or the next one after all others were revoked
+    Add a key for an issuer that has no active key.
 ``("rotate", issuer, key, public, sealed, overlap, at)``
-    a new key signs from here on; the previous ones end `overlap` seconds later, or here if that is 0
+    Activate a new key.  The previous keys end `overlap` seconds later, or at this index if `overlap` is 0.
 ``("replace", key, since, next, public, sealed, at)``
-    `revoke` and `register` in one: the issuer's next key begins where the stolen one ends
+    Do `revoke` and `register` in one entry.
 ``("revoke/2", ...)`` and ``("replace/2", ...)``
-    the same as `revoke` and `replace`, except that an older key in its overlap stays there; see below
+    Like `revoke` and `replace`, but never reactivate an older key.  See below.
 ``("clock", at)``
-    nothing but the time
+    Advance the ledger's time.
 ``("anchored", ((digest, leaf), ...))`` and ``("anchor-failed", digest, why)``
-    documents have their leaf in the transparency log, or never will; both are final
+    Record documents' leaves in the transparency log, or a permanent failure.  Both are final.
 
-The cut of a revocation is its *index in the log*: an index is the one thing that a thief cannot back-date.  Replicas that hold the
-same log therefore accept the same documents, without clocks.
+A revocation takes effect at its *log index*, because a thief cannot backdate an index.  Replicas with the same log therefore accept the
+same documents, whatever their clocks show.
 
-**A command never changes its meaning**, because old logs are replayed.  `revoke` and `replace` make an older key in its overlap active
-again, and documents that it signed afterwards were acknowledged.  A leader therefore logs them only where no such key exists, and version 2
-otherwise (`needs_version_2`).  Nodes of an earlier release understand every other revocation, which keeps a rolling upgrade safe.
+**A command never changes its meaning**, because old logs are replayed.  `revoke` and `replace` reactivate an older key that is in its
+overlap, and old logs may hold acknowledged documents signed with it.  A leader logs these commands only if no such key exists, and version
+2 otherwise (`needs_version_2`).  Nodes of an earlier release thus understand all other revocations during a rolling upgrade.
 
-**Times become indices.**  `at` is the wall clock of the leader that proposed the entry, in seconds.  The ledger's time is the greatest `at`
-so far, so it never goes back.  A time that an operator gives, the end of an overlap or the beginning of a theft, means the first index
-whose ledger time is not before it.  The leader proposes `clock` when its own clock passes `next_deadline()`.
+**Times become indices.**  `at` is the proposing leader's wall clock, in seconds.  The ledger's time is the greatest `at` so far, so it
+never decreases.  The end of an overlap or the time of a theft maps to the first index whose ledger time is at or after it.  The leader
+proposes `clock` when its clock passes `next_deadline()`.
 """
 
 from __future__ import annotations
@@ -64,22 +63,22 @@ ISSUE = (str, str, str, str, bytes, (float, int), str)
 """Types of the fields of an issue command.  The shorter form has the first five."""
 
 ALWAYS = 1 << 62
-"""A log index behind every other."""
+"""A log index greater than any real one."""
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """A document's place in the log."""
+    """The ledger's record of an issued document."""
 
     index: int
     request: str
     issuer: str
-    """The id of the key that signed; an issuer's first key has the issuer's name."""
+    """The id of the signing key, which is the issuer's name only for its first key."""
     digest: str
     signature: bytes
     time: float = 0.0
     """The ledger's time at this index."""
     replaces: str = ""
-    """Digest of the suspect document whose successor this is."""
+    """The digest of the suspect document that this one succeeds, or ""."""
 
 
 class KeyUse(NamedTuple):
@@ -94,7 +93,7 @@ class KeyUse(NamedTuple):
 
 
 class _State(msgspec.Struct, array_like=True):
-    """What a snapshot holds."""
+    """The contents of a ledger snapshot."""
 
     state_hash: str
     index: int
@@ -114,7 +113,7 @@ _decode = msgspec.msgpack.Decoder(_State).decode
 
 
 class Ledger:
-    """The state after a prefix of the log.  `public` are the public keys that the installation began with, by issuer."""
+    """The state after a prefix of the log.  `public` maps each initial issuer to its first public key."""
 
     def __init__(self, public: Mapping[str, bytes]) -> None:
         self._by_request: dict[str, Entry] = {}
@@ -128,19 +127,19 @@ class Ledger:
         self._failed: dict[str, str] = {}
         self._keys = Timeline((Key(issuer, issuer, key) for issuer, key in public.items()), self._revoked)
         self._deadline = inf
-        self._dated: float | None = None
+        self._first_time: float | None = None
         self._hash = blake2b(b"civictrust", digest_size=8).hexdigest()
         self.index = 0
         """The log index of the last command."""
         self.time = 0.0
-        """The greatest wall clock of a leader that the log has seen, in seconds; 0 before the first."""
+        """The greatest leader timestamp in the log so far, in seconds, or 0 if there is none."""
         self.entries: list[Entry] = []
 
-    # -- what it knows ----------------------------------------------------------------------------
+    # -- queries ----------------------------------------------------------------------------------
 
     @property
     def state_hash(self) -> str:
-        """A hash of everything accepted and refused so far; equal on replicas that agree."""
+        """A running hash of all commands and their outcomes.  Replicas that agree have equal hashes."""
         return self._hash
 
     @property
@@ -149,49 +148,49 @@ class Ledger:
         return self._revoked
 
     def find(self, request: str) -> Entry | None:
-        """The entry of a request's document."""
+        """Return the entry for a request name, or None."""
         return self._by_request.get(request)
 
     def entry(self, digest: str) -> Entry | None:
-        """The entry of the document with that digest."""
+        """Return the entry for a document digest, or None."""
         return self._by_digest.get(digest)
 
     def has(self, digest: str) -> bool:
-        """True if this document has its place in the log."""
+        """Return True if the document with this digest was issued."""
         return digest in self._by_digest
 
     def aborted(self, request: str) -> bool:
-        """True if no document will be issued for this request."""
+        """Return True if the request was aborted."""
         return request in self._aborted
 
     def successor(self, digest: str) -> Entry | None:
-        """The document that took the place of a suspect one."""
+        """Return the entry that replaced a suspect document, or None."""
         return self._successors.get(digest)
 
     def verdict(self, entry: Entry) -> DocumentVerdict:
-        """How a document stands: `VALID`, or `SUSPECT` if its key was stolen by then."""
+        """Return `SUSPECT` if the document was issued after its key was stolen, else `VALID`."""
         cut = self._suspect.get(entry.issuer)
         return DocumentVerdict.VALID if cut is None or entry.index < cut else DocumentVerdict.SUSPECT
 
     def documents(self, key: str = "") -> tuple[tuple[str, str, str, int, str], ...]:
-        """Rows (request, key, digest, index, verdict) in log order: of one key, or of all."""
+        """Return (request, key, digest, index, verdict) rows in log order, for one key or by default for all."""
         chosen = (entry for entry in self.entries if key in ("", entry.issuer))
         return tuple((entry.request, entry.issuer, entry.digest, entry.index, self.verdict(entry).value) for entry in chosen)
 
     # -- commands ---------------------------------------------------------------------------------
 
     def apply(self, index: int, command: Value) -> tuple[str, Value]:
-        """Take the command at a log index; what became of it: ("issued", index), ("rejected", why), ..."""
+        """Apply the command at a log index.  Return its outcome, such as ("issued", index) or ("rejected", why)."""
         assert isinstance(command, tuple)
         self.index = index
         take = self._issue_command if command[:1] == ("issue",) else self._other_command
         outcome = take(index, command)
-        told = f"{self._hash}/{index}/{command!r}/{outcome!r}"
-        self._hash = blake2b(told.encode(), digest_size=8).hexdigest()
+        hash_input = f"{self._hash}/{index}/{command!r}/{outcome!r}"
+        self._hash = blake2b(hash_input.encode(), digest_size=8).hexdigest()
         return outcome
 
     def _issue_command(self, index: int, command: tuple[Any, ...]) -> tuple[str, Value]:
-        # Nearly every command is one of these.  Patterns with a class for each field would cost as much as all the rest.
+        # This is the hot path.  A `match` with a class pattern per field would double its cost.
         if len(command) not in (5, 7) or not all(map(isinstance, command, ISSUE)):  # type: ignore[arg-type]
             return "rejected", "unknown command"
         _, request, key, digest, signature, *longer = command
@@ -252,15 +251,15 @@ class Ledger:
         return self._issue(entry, self.place(entry.index, at))
 
     def repeated(self, entry: Entry) -> Entry | None:
-        """The document that was issued for the same request, or in place of the same suspect document.  There is never a second one."""
+        """Return the existing entry for the same request or the same replaced document, or None."""
         return self._by_request.get(entry.request) or (self.successor(entry.replaces) if entry.replaces else None)
 
-    def place(self, index: int, at: float) -> int:  # noqa: ARG002  # a variant that trusts a claimed time reads it
-        """The log index by which an issuance is judged: its own, whatever time it claims."""
+    def place(self, index: int, at: float) -> int:  # noqa: ARG002  # a mutant uses `at`
+        """Return the index at which an entry's key must be valid.  This is its own index, whatever time it claims."""
         return index
 
     def accept(self, entry: Entry) -> None:
-        """Enter a document."""
+        """Add an issued document to the ledger."""
         self.entries.append(entry)
         self._by_request.setdefault(entry.request, entry)
         if self._by_digest.setdefault(entry.digest, entry) is entry:
@@ -274,9 +273,9 @@ class Ledger:
         return "aborted", self._aborted.setdefault(request, index)
 
     def refusal(self, issuer: str, digest: str, signature: bytes, index: int) -> str | None:
-        """Why a signature is not accepted at this log index, or None if it is: the rule of every node and every verifier.
+        """Return the reason for rejecting a signature at this log index, or None if it is accepted.
 
-        `issuer` is the id of the key that signed.
+        `issuer` is the id of the signing key.
         """
         key = self._keys.get(issuer)
         if key is None:
@@ -292,9 +291,9 @@ class Ledger:
         return None if genuine else "bad signature"
 
     def objection(self, signed: Signed) -> str | None:
-        """Why a document that somebody signed elsewhere cannot be issued now, or None if it can.
+        """Return the reason why an externally signed document cannot be issued now, or None if it can.
 
-        Ask before it is stored or proposed: an entry names the key only, so that the key belongs to the document's issuer is seen here.
+        Call this before storing or proposing the document.  A log entry names only the key, so only this check ties the key to the issuer.
         """
         key = self._keys.get(signed.document.signer)
         if key is not None and key.issuer != signed.document.issuer:
@@ -302,9 +301,9 @@ class Ledger:
         return self.refusal(signed.document.signer, signed.digest, signed.signature, ALWAYS)
 
     def hopeless(self, request: str, issuer: str, digest: str = "") -> bool:
-        """True if no entry that this ledger has not seen yet can issue that request's document.
+        """Return True if no future log entry can issue this request's document.
 
-        `issuer` is the id of the key that signed it.  With its digest, a request that was issued in another document is hopeless, too.
+        `issuer` is the id of the signing key.  With `digest`, also return True if the request was issued as a different document.
         """
         issued = self._by_request.get(request) if digest else None
         other = issued is not None and issued.digest != digest
@@ -313,36 +312,36 @@ class Ledger:
     # -- keys -------------------------------------------------------------------------------------
 
     def is_revoked(self, issuer: str, index: int) -> bool:
-        """True if the key's revocation stands before `index` in the log."""
+        """Return True if the key `issuer` was revoked before log index `index`."""
         revoked = self._revoked.get(issuer)
         return revoked is not None and index > revoked
 
     def has_ended(self, key: str, index: int) -> bool:
-        """True if the key was rotated out and no longer verifies at this index."""
+        """Return True if the key was rotated out and is no longer valid at this index."""
         end = self._keys.ends.get(key)
         return end is not None and index >= end
 
     def active_key(self, issuer: str) -> str | None:
-        """The id of the key that signs an issuer's new documents; None if there is none."""
+        """Return the id of the key that signs the issuer's new documents, or None."""
         key = self._keys.active(issuer)
         return None if key is None else key.key
 
     def key(self, key: str) -> Key | None:
-        """The key of that id."""
+        """Return the key with this id, or None."""
         return self._keys.get(key)
 
     def timeline(self, issuer: str) -> tuple[Key, ...]:
-        """An issuer's keys, the first one first."""
+        """Return the issuer's keys, oldest first."""
         return self._keys.of(issuer)
 
     def suspect_since(self, key: str) -> int | None:
-        """The log index from which on a revoked key's documents are suspect; None if none are."""
+        """Return the log index from which the key's documents are suspect, or None."""
         return self._suspect.get(key)
 
     def keys(self) -> tuple[tuple[str, str, bytes, int, int | None, str], ...]:
-        """Rows (key, issuer, public, from, until, status).
+        """Return a (key, issuer, public, from, until, status) row for each key.
 
-        `from` and `until` are log indices, `until` None while the key counts.  The status is one of `KeyStatus`.
+        `from` and `until` are log indices, and `until` is None while the key is valid.  The status is a `KeyStatus` value.
         """
         return tuple((key.key, key.issuer, key.public, key.start, self._keys.stop(key), self._keys.status(key).value) for key in self._keys)
 
@@ -354,9 +353,9 @@ class Ledger:
         )
 
     def needs_version_2(self, key: str) -> bool:
-        """Return True unless it is certain that a version 1 revocation of `key` makes no older key active again.
+        """Return True unless a version 1 revocation of `key` is certain not to reactivate an older key.
 
-        False stays right whatever is logged meanwhile, because a key that has stopped never counts again.
+        A False result stays correct after later entries, because a key that has stopped never becomes valid again.
         """
         known = self._keys.get(key)
         if known is None:
@@ -364,7 +363,7 @@ class Ledger:
         return any(other.introduced < known.introduced and self._keys.stop(other) is None for other in self._keys.of(known.issuer))
 
     def sealed(self) -> dict[str, bytes]:
-        """The sealed secrets of keys that still count and came with the log, for `KeyRing.take_all`."""
+        """Return the sealed secrets of the valid keys that were added through the log, for `KeyRing.take_all`."""
         return {key.key: key.sealed for key in self._keys if key.sealed and self._keys.stop(key) is None}
 
     def _revoke(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
@@ -377,7 +376,7 @@ class Ledger:
         return "revoked", revoked
 
     def _revoke_since(self, index: int, key: str, since: float, *, resume: bool) -> tuple[str, Value]:
-        """A later revocation may find that the theft was earlier; it never makes a suspect document valid again."""
+        """Revoke a key and mark its documents from `since` on as suspect.  A repeat can only move the theft earlier."""
         if self._keys.get(key) is None:
             return "rejected", f"unknown key {key}"
         cut = self.index_at(since)
@@ -386,7 +385,7 @@ class Ledger:
         return self._revoke(index, key, resume=resume)
 
     def _replace(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes], *, resume: bool) -> tuple[str, Value]:
-        """The stolen key is revoked even if the new one is not fit; then the outcome is that of a revocation."""
+        """Revoke a key and register its replacement.  If the replacement is rejected, the revocation still holds."""
         outcome = self._revoke_since(index, key, since, resume=resume)
         known = self._keys.get(key)
         if outcome[0] != "revoked" or known is None:
@@ -415,7 +414,7 @@ class Ledger:
         return self._introduce("rotated", key, self.overlap_end(overlap) if overlap else None)
 
     def overlap_end(self, overlap: float) -> float:
-        """The time, in seconds, from which on the previous key no longer verifies after a rotation at this moment."""
+        """Return the time at which the previous key expires after a rotation now, in seconds."""
         return self.time + overlap
 
     def _introduce(self, done: str, key: Key, overlap_end: float | None) -> tuple[str, Value]:
@@ -429,15 +428,15 @@ class Ledger:
     # -- time -------------------------------------------------------------------------------------
 
     def next_deadline(self) -> float | None:
-        """The next time that decides something, in seconds: the leader proposes `clock` when its own clock has passed it."""
+        """Return the time at which the next overlap ends, or None.  The leader proposes `clock` once that time has passed."""
         return None if self._deadline == inf else self._deadline
 
     def index_at(self, time: float) -> int | None:
-        """The first index of a document whose ledger time is not before `time`; None if there is none.
+        """Return a log index that separates the documents before `time` from the rest, or None if all are before it.
 
-        A log begins without times if an older version wrote it.  Documents from then count as issued at the first time that is known.
+        Older releases logged no times.  Their documents count as issued at the first known time.
         """
-        if self._dated is None or time <= self._dated:
+        if self._first_time is None or time <= self._first_time:
             return 0
         position = bisect_left(self.entries, time, key=attrgetter("time"))
         return self.entries[position].index if position < len(self.entries) else None
@@ -445,8 +444,8 @@ class Ledger:
     def _advance(self, at: float, index: int) -> None:
         if self.time < at < inf:
             self.time = at
-            if self._dated is None:
-                self._dated = at
+            if self._first_time is None:
+                self._first_time = at
             if at >= self._deadline:
                 self._keys.reach(at, index)
                 self._deadline = self._keys.next_deadline() or inf
@@ -454,15 +453,15 @@ class Ledger:
     # -- the transparency log ---------------------------------------------------------------------
 
     def unanchored(self) -> tuple[str, ...]:
-        """Digests of documents whose leaf in the transparency log is not known yet, in log order."""
+        """Return the digests of the documents that still wait to be anchored, in log order."""
         return tuple(self._unanchored)
 
     def leaf(self, digest: str) -> int | None:
-        """The index of a document's leaf in the transparency log; None before it is anchored."""
+        """Return the document's leaf index in the transparency log, or None if it is not anchored."""
         return self._leaves.get(digest)
 
     def anchored_ends(self) -> tuple[str, ...]:
-        """Return the digests of the first and the last anchored document; none if no document is anchored."""
+        """Return the digests of the first and the last anchored document, or an empty tuple."""
         return (next(iter(self._leaves)), next(reversed(self._leaves))) if self._leaves else ()
 
     def count_anchoring_failures(self) -> int:
@@ -470,7 +469,7 @@ class Ledger:
         return len(self._failed)
 
     def anchoring_failure(self, digest: str) -> str | None:
-        """Why a document will never be anchored; None if it is or may be."""
+        """Return the reason why anchoring the document failed permanently, or None."""
         return self._failed.get(digest)
 
     def _anchor(self, leaves: tuple[Value, ...]) -> tuple[str, Value]:
@@ -500,12 +499,12 @@ class Ledger:
     # -- snapshots --------------------------------------------------------------------------------
 
     def snapshot(self) -> bytes:
-        """The whole state: magic, version, checksum, and the state in MessagePack.  Replicas that agree give the same bytes."""
+        """Encode the state as magic, version, checksum and a MessagePack body.  Replicas that agree return equal bytes."""
         state = _State(
             self._hash,
             self.index,
             self.time,
-            self._dated,
+            self._first_time,
             self.entries,
             self._aborted,
             self.kept_revocations(),
@@ -518,15 +517,15 @@ class Ledger:
         return MAGIC + bytes([VERSION]) + blake2b(body, digest_size=CHECKSUM).digest() + body
 
     def kept_revocations(self) -> dict[str, int]:
-        """The revocations that a snapshot holds: all."""
+        """Return the revocations to put in a snapshot, which is all of them.  This is a hook for mutants."""
         return self._revoked
 
     @classmethod
     def load(cls, public: Mapping[str, bytes], data: bytes) -> Self:
-        """The ledger whose snapshot this is; `public` as for a new one.
+        """Rebuild a ledger from the output of `snapshot`.  `public` is as for the constructor.
 
         Raises:
-            ValueError: the bytes are no snapshot of a ledger, damaged, of a newer version, or of an installation with other keys.
+            ValueError: `data` is not a ledger snapshot, is damaged, has a newer version or comes from an installation with other keys.
         """
         state = _parse(data)
         theirs = {key.key: key.public for key in state.keys}
@@ -538,7 +537,7 @@ class Ledger:
             ledger.accept(entry)
         for digest in (*state.leaves, *state.failed):
             ledger._unanchored.pop(digest, None)
-        ledger._hash, ledger.index, ledger.time, ledger._dated = state.state_hash, state.index, state.time, state.dated
+        ledger._hash, ledger.index, ledger.time, ledger._first_time = state.state_hash, state.index, state.time, state.dated
         ledger._aborted, ledger._revoked, ledger._suspect = state.aborted, state.revoked, state.suspect
         ledger._leaves, ledger._failed = state.leaves, state.failed
         added = (Key(issuer, issuer, key) for issuer, key in public.items() if issuer not in theirs)

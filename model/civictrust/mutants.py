@@ -1,8 +1,8 @@
-"""Planted bugs: CivicTrust as it would be if one rule had been forgotten.
+"""Planted bugs in CivicTrust's Raft, storage and ledger.
 
-Each is a small variant of one class of the system, found here and not behind a switch in the system.  A docstring tells the bug's story
-and, in its last line, the minimal trigger: the shortest schedule known to expose it, in actions.  `docs/track-record.md` says how fast
-exploring finds each.
+Each mutant breaks one rule by overriding a method in a subclass, so the system itself needs no switches.  Its docstring describes the bug
+and ends with the minimal trigger: the number of actions in the shortest known schedule that exposes it.  `docs/track-record.md` shows how
+quickly exploration finds each bug.
 """
 
 from __future__ import annotations
@@ -52,38 +52,37 @@ class _LateSync(RaftStorage):
         self._written = True
 
     async def sync(self) -> None:
-        """Left for the next append."""
+        """Do nothing.  The next append syncs."""
 
 
 class AckBeforeFsync(CivicTrust):
     """A follower acknowledges entries that are written but not yet synced.
 
-    Somebody moved the fsync off the critical path: a record is synced when the next one comes.  Benchmarks doubled.  A committed
-    entry is then on no platter at all.  A node that loses power forgets what it had acknowledged; if a majority does, so does the cluster.
+    Each record is synced only when the next one is written.  A node that loses power forgets entries that it acknowledged.  If a majority
+    loses power, a committed entry is lost.
 
-    Minimal trigger: 2 actions (issue; a node loses power, and the leader goes on believing that it has the entry).
+    Minimal trigger: 2 actions (issue; a node loses power while the leader believes that it has the entry).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801  # the attribute that it overrides
-        """With the late sync."""
+        """A node that syncs each record late."""
 
         storage_class = _LateSync
 
 
-class _Forgetful(RaftStorage):
-    """Keeps the term and forgets the vote."""
+class _DropsVote(RaftStorage):
+    """Stores the term but not the vote."""
 
     def kept_hard_state(self, hard_state: HardState | None) -> HardState | None:
         return None if hard_state is None else HardState(hard_state.term, None)
 
 
 class VoteNotPersisted(CivicTrust):
-    """The term is persisted, the vote is not.
+    """The term is persisted, but the vote is not.
 
-    Two fields, two writes, one forgotten in a refactoring.  A node that votes, dies, comes back and is asked again by the other
-    candidate votes twice in one term, and the term has two leaders.
+    A node that votes and restarts can vote for a second candidate in the same term.  The term then has two leaders.
 
     Minimal trigger: 1 action (a node that has voted restarts).
     """
@@ -91,104 +90,102 @@ class VoteNotPersisted(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the forgetful storage."""
+        """A node that does not persist its vote."""
 
-        storage_class = _Forgetful
+        storage_class = _DropsVote
 
 
 class _Figure8(Raft):
-    """Commits by counting, whatever the term."""
+    """Commits any entry that a majority has, whatever its term."""
 
-    def may_commit(self, index: int) -> bool:  # noqa: ARG002  # forgetting to look at it is the bug
+    def may_commit(self, index: int) -> bool:  # noqa: ARG002  # ignoring the index is the bug
         return True
 
 
 class PriorTermCommit(CivicTrust):
     """A leader commits an entry of an earlier term as soon as a majority has it (figure 8 of the Raft paper).
 
-    It looks safe, since a majority has it.  But a node whose log ends in a later term can still win an election without it, and
-    overwrites it.
+    A node whose log ends in a later term can still win an election without that entry, and then overwrites it.
 
-    Minimal trigger: 3 actions (a leader dies with its first entry, before anybody hears of it; a second one likewise; the first leads
-    again, replicates one entry at a time, and dies when it has committed the first).
+    Minimal trigger: 3 actions (a leader crashes before sending its first entry; a second leader does the same; the first leads again,
+    replicates one entry at a time and crashes after committing the first).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the careless commit rule."""
+        """A node with the unsafe commit rule."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """With the careless core."""
+            """A Raft node with the unsafe commit rule."""
 
             core_class = _Figure8
 
 
 class _NoTable(SessionTable):
-    """Remembers nothing."""
+    """A session table that never detects a retry."""
 
     def seen(self, request: Request) -> bool:  # noqa: ARG002
         return False
 
 
 class NoRequestDedup(CivicTrust):
-    """A request that is repeated takes effect again.
+    """A retried request takes effect twice.
 
-    The client got no answer, so it asked the next leader, which did what it was asked to: the document stands twice in the log.
+    A client that gets no answer asks the next leader, which logs the document again.
 
-    Minimal trigger: 2 actions (issue; the leader dies before it answers).
+    Minimal trigger: 2 actions (issue; the leader crashes before it answers).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Neither the session table nor the ledger is asked whether a request was carried out before."""
+        """A node that detects retries in neither the session table nor the ledger."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """Without sessions."""
+            """A Raft node that ignores sessions."""
 
             session_class = _NoTable
 
         class ledger_class(Ledger):  # noqa: N801
-            """Takes every entry for a new one."""
+            """A ledger that treats every entry as new."""
 
             def repeated(self, entry: LedgerEntry) -> None:
-                """Nothing is repeated."""
+                """Never detect a duplicate."""
 
         def known(self, request: str) -> LedgerEntry | None:  # noqa: ARG002
-            """Nothing is."""
+            """Never recognize a request."""
             return None
 
 
 class LocalLeaderRead(CivicTrust):
-    """A leader answers reads from its own state, without asking whether it still leads.
+    """A leader answers reads from its own state without confirming that it still leads.
 
-    Nor does it step down when it hears from nobody: that, too, was thought to be the read index's job.  A leader that was cut off does not
-    know that there is a new one, and answers with the past.
+    Check-quorum is off too.  A partitioned leader does not notice its successor and returns stale data.
 
-    Minimal trigger: 3 actions (the leader is cut off; issue, at the new leader; read, at the old one).
+    Minimal trigger: 3 actions (the leader is partitioned; issue at the new leader; read at the old one).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """Without the read index and without the quorum check."""
+        """A node without the read index and without check-quorum."""
 
         def reaches_majority(self) -> bool:
-            """Nobody asks."""
+            """Always claim to reach a majority."""
             return True
 
         async def read_barrier(self) -> None:
-            """Whoever once led answers."""
+            """Check only that this node believes that it leads."""
             self._must_lead()
 
         def raft_config(self) -> Config:
-            """Without the quorum check."""
+            """Return the configuration with check-quorum off."""
             return msgspec.structs.replace(super().raft_config(), check_quorum=False)
 
 
 class _Truncating(Raft):
-    """Takes every message at its word."""
+    """Truncates the log on every append."""
 
     def accept_entries(self, previous: int, entries: tuple[RaftEntry, ...]) -> None:
         if previous + 1 <= self.log.last or entries:
@@ -196,49 +193,48 @@ class _Truncating(Raft):
 
 
 class AppendTruncates(CivicTrust):
-    """A follower cuts its log at the end of every append, conflict or not.
+    """A follower truncates its log at the end of every append, even without a conflict.
 
-    With messages in order nothing is wrong.  A heartbeat that was sent before the latest entries and arrives after them removes
-    entries that the follower has acknowledged; if it is elected then, what was committed is gone.
+    A delayed heartbeat then removes entries that the follower has acknowledged.  If the follower is elected, committed entries are lost.
 
-    Minimal trigger: 2 actions (issue; the leader dies), and one late message.
+    Minimal trigger: 2 actions (issue; the leader crashes), and one late message.
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the truncating core."""
+        """A node that truncates on every append."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """With the truncating core."""
+            """A Raft node that truncates on every append."""
 
             core_class = _Truncating
 
 
-class _LazyStore(ContentStore):
-    """Writes documents and lets the operating system sync them some day."""
+class _UnsyncedStore(ContentStore):
+    """Writes documents without syncing them."""
 
     async def write_file(self, name: str, content: bytes) -> None:
         await self._disk.write(f"{self._directory}/{name}", content)
 
 
 class StoreAfterLog(CivicTrust):
-    """The log entry comes first, the document afterwards and without fsync.
+    """The log entry is committed before the document is stored, and the store does not sync.
 
-    One round trip less in the common case.  If the node dies in between, the log speaks of a document that nobody has.
+    If the leader crashes in between, the log refers to a document that no node has.
 
-    Minimal trigger: 2 actions (issue; the leader dies after the log entry).
+    Minimal trigger: 2 actions (issue; the leader crashes after the log entry).
     """
 
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Steps 5 and 4, in that order."""
+        """A node that swaps issuing steps 4 and 5."""
 
-        store_class = _LazyStore
+        store_class = _UnsyncedStore
 
         async def store_and_log(self, signed: Signed) -> tuple[str, Value]:
-            """The log first."""
+            """Log the document, then store it."""
             outcome = await self.append(signed)
             await self.host.killpoint("after-log-append")
             if outcome[0] == "issued":
@@ -247,8 +243,8 @@ class StoreAfterLog(CivicTrust):
             return await self.conclude(signed, outcome)
 
 
-class _HastyStore(ContentStore):
-    """Renames into place what was written, and syncs the directory only."""
+class _NoFileSync(ContentStore):
+    """Renames a file into place and syncs the directory, but not the file."""
 
     async def write_file(self, name: str, content: bytes) -> None:
         partial = f"{self._directory}/{name}.partial"
@@ -258,10 +254,9 @@ class _HastyStore(ContentStore):
 
 
 class RenameWithoutFsync(CivicTrust):
-    """The store renames a document into place before its content is synced.
+    """The store renames a document into place without syncing its content.
 
-    The rename is atomic, so a reader never sees half a document; everybody knows that trick.  After a power loss the name is there,
-    since the directory was synced, and the file is empty.
+    After a power loss the name exists, because the directory was synced, but the file may be empty.
 
     Minimal trigger: 2 actions (issue; a node loses power).
     """
@@ -269,13 +264,13 @@ class RenameWithoutFsync(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the hasty store."""
+        """A node that does not sync documents before renaming them."""
 
-        store_class = _HastyStore
+        store_class = _NoFileSync
 
 
-class _NamelessStore(ContentStore):
-    """Syncs what it writes, and not the directory that it stands in."""
+class _NoDirectorySync(ContentStore):
+    """Syncs a file but not its directory."""
 
     async def write_file(self, name: str, content: bytes) -> None:
         partial = f"{self._directory}/{name}.partial"
@@ -285,10 +280,9 @@ class _NamelessStore(ContentStore):
 
 
 class DirectoryNotSynced(CivicTrust):
-    """The store syncs a document, renames it into place, and believes that it is there.
+    """The store syncs a document and renames it into place, but does not sync the directory.
 
-    Every byte is on the platter, and its name is not: a rename changes the directory, which needs an fsync of its own.  After a power
-    loss nobody finds the document.
+    A rename is not durable until the directory is synced, so a power loss can make the document disappear.
 
     Minimal trigger: 3 actions (issue; a node loses power; so does another).
     """
@@ -296,13 +290,13 @@ class DirectoryNotSynced(CivicTrust):
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the store that leaves directories alone."""
+        """A node that does not sync the store's directory."""
 
-        store_class = _NamelessStore
+        store_class = _NoDirectorySync
 
 
 class _OffByOne(Ledger):
-    """Revokes from the entry after the next on."""
+    """Applies a revocation one entry too late."""
 
     def is_revoked(self, issuer: str, index: int) -> bool:
         revoked = self._revoked.get(issuer)
@@ -312,7 +306,7 @@ class _OffByOne(Ledger):
 class RevocationOffByOne(CivicTrust):
     """A revocation takes effect one entry too late.
 
-    The entry right behind the revocation may still be signed with the stolen key.
+    The entry right after the revocation can still be signed with the stolen key.
 
     Minimal trigger: 1 action (a key is stolen and revoked).
     """
@@ -320,13 +314,13 @@ class RevocationOffByOne(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the late ledger."""
+        """A node that applies revocations late."""
 
         ledger_class = _OffByOne
 
 
-class _Trusting(WalFile):
-    """Takes what it reads at the start for durable."""
+class _NoRecoverySync(WalFile):
+    """Skips the fsync during recovery."""
 
     _recovering = False
 
@@ -342,29 +336,29 @@ class _Trusting(WalFile):
             await super().sync()
 
 
-class _TrustingStorage(RaftStorage):
-    wal_class = _Trusting
+class _NoRecoverySyncStorage(RaftStorage):
+    wal_class = _NoRecoverySync
 
 
 class RecoveredNotSynced(CivicTrust):
-    """A node takes the log that it reads at the start for durable.
+    """A restarting node assumes that the log it reads is durable.
 
-    It can be read, so it is on the disk, somebody thought, and saved an fsync per start.  But after a kill it may be in the kernel's cache
-    only.  The leader asks whether the last entry is there, the node says so, and the entry is committed.  Then the power fails.
+    After a kill, the last entry may be only in the page cache.  The node acknowledges it, the leader commits it, and a power loss then
+    removes it.
 
-    Minimal trigger: 3 actions (issue; a follower dies before it has synced the entry, and is back at once; it loses power).
+    Minimal trigger: 3 actions (issue; a follower crashes before syncing the entry and restarts at once; it loses power).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the trusting storage."""
+        """A node that does not sync its recovered log."""
 
-        storage_class = _TrustingStorage
+        storage_class = _NoRecoverySyncStorage
 
 
 class _StaysCutOff(Raft):
-    """Forgets to reset that it was cut off."""
+    """Does not clear `_cut_off` when it hears from a leader."""
 
     def accept_leader(self, sender: str, term: int) -> bool:
         before = self._cut_off
@@ -374,26 +368,26 @@ class _StaysCutOff(Raft):
 
 
 class MinorityForEver(CivicTrust):
-    """A node that was cut off stays in the mode `minority` when it hears of a leader again.
+    """A node that was partitioned stays in the mode `minority` after it hears from a leader again.
 
-    It follows, and all its data are right.  It refuses every request that needs the log, as its operator learns when it leads one day.
+    It replicates correctly, but it keeps refusing every request that needs the log.
 
-    Minimal trigger: 1 action (a follower is cut off until its elections have failed).
+    Minimal trigger: 1 action (a follower is partitioned until its elections have failed).
     """
 
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """With the lasting mode."""
+        """A node that stays in the mode `minority`."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """With the forgetful core."""
+            """A Raft node that never notices the end of a partition."""
 
             core_class = _StaysCutOff
 
 
-class _Deaf(Raft):
-    """Has no answer for a leader of an earlier term."""
+class _IgnoresLowerTerms(Raft):
+    """Drops appends from earlier terms without a reply."""
 
     def _on_append(self, sender: str, message: Append) -> None:
         if message.term >= self.term:
@@ -401,21 +395,20 @@ class _Deaf(Raft):
 
 
 class LowerTermIgnored(CivicTrust):
-    """Messages of a lower term are dropped without an answer.
+    """Appends from a lower term are dropped without a reply.
 
-    They are outdated, so why answer?  Because only the answer tells a leader that somebody has a higher term.  With pre-vote nobody votes
-    for that one while there is a leader, so it neither follows nor leads, for ever.
+    Only that reply tells a leader that a node has a higher term.  With pre-vote, that node gets no votes while the leader is alive, so it
+    never follows or leads again.
 
-    Minimal trigger: 3 actions (the leader stands still for a moment; a candidate dies with its new term, before anybody hears of it;
-    issue).
+    Minimal trigger: 3 actions (the leader pauses briefly; a candidate crashes before announcing its new term; issue).
     """
 
     minimal: ClassVar[int] = 3
 
     class node(CivicTrustNode):  # noqa: N801
-        """That drops them."""
+        """A node that ignores appends from lower terms."""
 
         class raft_class(RaftNode):  # noqa: N801
-            """With the deaf core."""
+            """A Raft node that ignores appends from lower terms."""
 
-            core_class = _Deaf
+            core_class = _IgnoresLowerTerms

@@ -1,29 +1,29 @@
-"""A CivicTrust node: issues documents, keeps them, and answers about them.
+"""A CivicTrust node, which issues, stores and serves documents.
 
-Issuing, on the leader, with a kill point between every two steps:
+The leader issues a document in seven steps, with a kill point after each of the first six:
 
-1. the document in canonical form, and its digest
-2. the intent, durable in the write-ahead log
-3. the signature
-4. the document in the content store of a majority of nodes, this one first
-5. the entry in the replicated log
-6. the end of the intent
-7. the acknowledgement
+1. Compute the canonical form and the digest.
+2. Write a durable intent.
+3. Sign the digest.
+4. Store the document on a majority of nodes, including this one.
+5. Commit the entry to the replicated log.
+6. End the intent.
+7. Acknowledge the request.
 
-So an entry in the log always finds its document on a majority of disks, and what is acknowledged is both.  Requests may be repeated
-to any leader; the log entry carries the request's name, and the ledger lets it take effect once.  A request that reuses a name for another
-document is rejected.  Afterwards the leader has the document anchored in the transparency log (`anchoring.py`).
+So every logged document is on a majority of disks, and every acknowledged document is logged.  A client may retry with any leader, because
+the ledger applies each request name once.  Reusing a name for another document is rejected.  The leader later anchors the document in the
+transparency log (`anchoring.py`).
 
-Messages are tuples of plain values; `serve` and `administration.py` list them.  Besides the answers that a request names there are:
+Requests are tuples of plain values, listed in `_answer` and in `administration.py`.  Any request may get one of these replies:
 
 =================================  ==================================================================================
-answer                             meaning
+reply                              meaning
 =================================  ==================================================================================
-`("rejected", why)`                the request cannot be carried out, now or later
-`("redirect", leader)`             nothing happened; ask the leader, or anybody if it is None
-`("retry", why)`                   nobody knows whether it happened; repeat it, it takes effect once
-`("PARTITION_MINORITY", why)`      nothing happened; this node cannot reach a majority
-`("refused", why)`                 nothing happened; this node takes no such request now
+`("rejected", why)`                The request is invalid, and retrying will not help.
+`("redirect", leader)`             Nothing happened.  Ask `leader`, or any node if it is None.
+`("retry", why)`                   The outcome is unknown.  A retry is safe.
+`("PARTITION_MINORITY", why)`      Nothing happened.  This node cannot reach a majority.
+`("refused", why)`                 Nothing happened.  This node cannot accept the request now.
 =================================  ==================================================================================
 """
 
@@ -55,20 +55,20 @@ from .verification import make_bundle
 __all__ = ["CivicTrustNode", "program"]
 
 SWEEP = 0.5
-"""Seconds between two looks for partial issuances and missing documents."""
+"""Seconds between sweeps for partial issuances and missing documents."""
 
 CLOCKS = 4
-"""Every so many sweeps clocks are compared."""
+"""The number of sweeps between clock comparisons."""
 
 LOCAL = frozenset({"status", "state-hash", "inventory", "store", "contents", "clock", "recover", "receipt"})
 """Requests that a node answers without a majority."""
 
 
 class CivicTrustNode:
-    """One node.  The classes that it is made of are attributes, so that a variant replaces one in a subclass.
+    """One CivicTrust node.  Its component classes are attributes, so that a subclass can replace them.
 
-    `log_key` is the public key of the transparency log, the host called `log`; without one nothing is anchored.  A node that is `joining`
-    waits to be added to the cluster, if its disk is empty; one that was `replaced` asks for it.
+    `log_key` is the public key of the transparency log on the host `log`.  Without it, nothing is anchored.  A `joining` node with an empty
+    disk waits to be added to the cluster.  A `replaced` node asks to be added.
     """
 
     raft_class: type[RaftNode] = RaftNode
@@ -96,7 +96,7 @@ class CivicTrustNode:
         self._issuing: dict[str, int] = {}
 
     def raft_config(self) -> Config:
-        """Raft's parameters, as far as the installation sets them."""
+        """Build the Raft configuration from the host's settings."""
         settings = self.host.settings
         return Config(
             append_batch=int(settings.get("batch", 64)),  # type: ignore[call-overload]  # a whole number
@@ -106,13 +106,13 @@ class CivicTrustNode:
             snapshot_chunk=int(settings.get("snapshot_chunk", SNAPSHOT_CHUNK)),  # type: ignore[call-overload]  # bytes
         )
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle --------------------------------------------------------------------------------
 
     async def run(self) -> None:
         """Recover, then serve until killed.
 
         Raises:
-            WalCorruptionError: the log on disk cannot be believed, or lacks what it had.
+            WalCorruptionError: The Raft log is corrupt or has lost acknowledged entries.
         """
         lost = await self.intents.recover()
         for damage in (*await self.store.clean(), *([(lost[0], strip_advice(lost[1]))] if lost else [])):
@@ -137,7 +137,7 @@ class CivicTrustNode:
         raise WalCorruptionError(f"{lacks}; it ends with entry {core.log.last}")
 
     async def _join(self) -> None:
-        """Ask to be a member again, until this node is one."""
+        """Keep asking the peers to add this node until it is a member."""
         while self.host.name not in self.raft.members:
             for peer in self.host.peers:
                 with suppress(trio.TooSlowError):
@@ -147,12 +147,12 @@ class CivicTrustNode:
             await trio.sleep(SWEEP)
 
     async def _sweep(self) -> None:
-        """Look after what crashes and time leave behind: partial issuances, missing documents, clocks, keys that end."""
+        """Periodically recover partial issuances, fetch missing documents, compare clocks and expire keys."""
         seen: frozenset[str] = frozenset()
         rounds = 0
 
         def busy(digest: str) -> bool:
-            # What was not there at the last look may be under way, or in a part of the log that this node has not heard of yet.
+            # A document that is new since the last sweep may still be in flight, or logged in entries that have not arrived yet.
             return digest in self._issuing or digest not in seen
 
         while True:
@@ -181,7 +181,7 @@ class CivicTrustNode:
             self.health.tell(quorum=self.reaches_majority())
 
     async def _read_partial(self, digest: str) -> Signed | None:
-        """A document without a place in the log; None if it is not there.  A damaged one is put aside, and nobody needs it."""
+        """Read an unlogged document.  Return None if it is missing or damaged.  A damaged one is quarantined and not refetched."""
         content = await self.archive.intact(digest)
         if content is None and not self.ledger.has(digest):
             self.archive.absent.pop(digest, None)
@@ -190,12 +190,12 @@ class CivicTrustNode:
     # -- the state machine ------------------------------------------------------------------------
 
     async def apply(self, index: int, command: Value) -> Value:
-        """A committed command: the ledger decides, the world is told."""
+        """Apply a committed command to the ledger, report the change and return the outcome."""
         outcome = self.ledger.apply(index, command)
         assert isinstance(command, tuple)
         match outcome[0]:
             case "issued" if outcome[1] != index:
-                self.host.observe(state_hash=self.ledger.state_hash)  # it was issued before
+                self.host.observe(state_hash=self.ledger.state_hash)  # a repeated request
             case "issued":
                 replaced = {"replaced": command[6]} if command[6:] and command[6] else {}
                 self.host.observe(accepted=(index, *command[1:4]), state_hash=self.ledger.state_hash, **replaced)
@@ -212,11 +212,11 @@ class CivicTrustNode:
         return outcome
 
     def snapshot(self) -> bytes:
-        """The state, for Raft to keep in place of the log that led to it."""
+        """Return the encoded ledger, for a Raft snapshot."""
         return self.ledger.snapshot()
 
     async def restore(self, index: int, data: bytes) -> None:  # noqa: ARG002  # part of the protocol
-        """Take up the state of a snapshot."""
+        """Replace the ledger with a snapshot, and mark the documents that this node lacks."""
         self.ledger = self.ledger_class.load(self._first_keys, data)
         self.keys.take_all(self.ledger.sealed())
         self.host.observe(state_hash=self.ledger.state_hash)
@@ -226,22 +226,22 @@ class CivicTrustNode:
             self.anchoring.wake()
 
     def _is_signed(self, digest: str, content: bytes) -> bool:
-        """False if the signature in a document's content is damaged."""
+        """Return False if the signature in a logged document's stored content is invalid."""
         entry = self.ledger.entry(digest)
         if entry is None or content.endswith(b'"%b"}' % entry.signature.hex().encode()):
             return True
-        key = self.ledger.key(entry.issuer)  # its holder may have signed twice
+        key = self.ledger.key(entry.issuer)  # the key's holder may have made a second valid signature
         try:
             return key is not None and verify(key.public, bytes.fromhex(digest), parse_signed(content).signature)
         except ValueError:
             return False
 
     def leads(self) -> bool:
-        """True while this node leads, as far as it knows."""
+        """Return True if this node believes that it is the leader."""
         return self.raft.core.leader == self.host.name
 
     def time(self) -> float:
-        """The time to put into a log entry, in seconds: this node's clock, unless the others disagree with it."""
+        """Return the timestamp for a new log entry, in seconds.  Use the ledger's time if the local clock disagrees with the peers'."""
         return wall_clock() if self.health.clock_agrees else self.ledger.time
 
     # -- serving ----------------------------------------------------------------------------------
@@ -251,7 +251,7 @@ class CivicTrustNode:
         message.reply(await self.serve(message.body))
 
     async def serve(self, body: Value) -> Value:
-        """The answer to a request.  Never raises: what is wrong with a request is part of the answer."""
+        """Return the reply to a request.  Bad requests and lost leadership become error replies, not exceptions."""
         local = isinstance(body, tuple) and bool(body) and body[0] in LOCAL
         if not local and not self.reaches_majority():
             return self._minority()
@@ -266,7 +266,7 @@ class CivicTrustNode:
             return ("refused", str(error))
 
     def reaches_majority(self) -> bool:
-        """False as soon as this node knows that it cannot reach a majority."""
+        """Return False while this node knows that it cannot reach a majority."""
         return self.raft.has_quorum
 
     def _minority(self) -> Value:
@@ -318,11 +318,11 @@ class CivicTrustNode:
         return ("rejected", "unknown request") if answer is None else await answer()
 
     async def read_barrier(self) -> None:
-        """Wait until what this node knows is all that had happened when it was asked."""
+        """Wait until the ledger includes everything committed before this call."""
         await self.raft.read_barrier()
 
     def status(self) -> tuple[tuple[str, Value], ...]:
-        """What this node knows of itself."""
+        """Return this node's status as (name, value) pairs."""
         core = self.raft.core
         waiting = self.ledger.unanchored() if self.anchoring is not None else ()
         oldest = self.ledger.entry(waiting[0]) if waiting else None
@@ -349,19 +349,19 @@ class CivicTrustNode:
         )
 
     async def inventory(self) -> Value:
-        """What this node holds: digests in its ledger, digests in its store, open intents.  Reads and checks every document."""
+        """Return the digests in the ledger, the digests in the store and the number of open intents.  Reads every document."""
         logged = tuple(sorted(entry.digest for entry in self.ledger.entries))
         return logged, await self.archive.inventory(), len(self.intents.open)
 
     async def document(self, request: str) -> Value:
-        """The document of a request."""
+        """Return ("document", content) for a request name, or None if the document is unavailable."""
         await self.read_barrier()
         entry = self.ledger.find(request)
         content = None if entry is None else await self.archive.content(entry.digest)
         return None if content is None else ("document", content)
 
     async def receipt(self, request: str) -> Value:
-        """What the transparency log says of a request's document."""
+        """Return the transparency log's receipt for a request's document, or a reply that says why there is none."""
         entry = self.ledger.find(request)
         if entry is None:
             return "rejected", f"there is no document {request}"
@@ -374,7 +374,7 @@ class CivicTrustNode:
         return ("retry", "the transparency log does not answer") if receipt is None else ("anchored", receipt)
 
     async def bundle(self, request: str) -> Value:
-        """All that a verifier without a network needs for a request's document; without a receipt, what `receipt` says."""
+        """Return the offline verification bundle for a request's document.  If it has no receipt, return the reply of `receipt`."""
         await self.read_barrier()
         answer = await self.receipt(request)
         entry = self.ledger.find(request)
@@ -387,7 +387,7 @@ class CivicTrustNode:
         return answer
 
     async def recover(self, policy: str) -> Value:
-        """Bring partial issuances to an end now, whoever left them."""
+        """Resolve this node's partial issuances now, and return the counts."""
         if policy not in ("complete", "rollback"):
             return "rejected", f"there is no policy {policy!r}: it is complete or rollback"
         done = await recover_partial_issuances(
@@ -405,7 +405,7 @@ class CivicTrustNode:
     # -- issuing ----------------------------------------------------------------------------------
 
     async def issue(self, document: Document) -> tuple[str, Value]:
-        """Issue a document; see the module docstring."""
+        """Issue a document by the steps in the module docstring."""
         self._must_lead()
         known = self.known(document.request)
         if known is not None:
@@ -416,7 +416,7 @@ class CivicTrustNode:
         while (key := await self._active_key(document.issuer)) is not None:
             outcome = await self._issue_with(key, document.signed_by(key))
             if outcome[0] != "rejected" or key == self.ledger.active_key(document.issuer):
-                break  # else the key was replaced meanwhile, and the next one signs
+                break  # otherwise the key was replaced meanwhile, so retry with the new one
         if key is None and self.ledger.timeline(document.issuer):
             outcome = "rejected", f"the key of {document.issuer} is revoked"
         if outcome[0] == "rejected":
@@ -424,10 +424,10 @@ class CivicTrustNode:
         return await self.confirm(document, outcome)
 
     async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:
-        """Return `outcome`, or a rejection if it acknowledges a document other than the one that was asked for.
+        """Return `outcome`, or a rejection if it acknowledges a document other than the requested one.
 
-        The ledger answers a known request name with the index of its first document, and it holds digests only.  So that document is
-        read from the store, unless the digests are equal.
+        The ledger answers a known request name with the index of its first document, and it holds only digests.  If the digests differ, the
+        first document is read from the store and compared.
         """
         if outcome[0] != "issued":
             return outcome
@@ -445,7 +445,7 @@ class CivicTrustNode:
         return "rejected", f"the name belongs to another document, which {first.issuer} issued at index {entry.index}; choose another name"
 
     async def _active_key(self, issuer: str) -> str | None:
-        """The key that signs now; None only if all that had happened by now leaves none."""
+        """Return the issuer's active key.  Before returning None, confirm it with a linearizable read."""
         key = self.ledger.active_key(issuer)
         if key is None:
             await self.read_barrier()
@@ -453,9 +453,9 @@ class CivicTrustNode:
         return key
 
     async def _issue_with(self, key: str, document: Document) -> tuple[str, Value]:
-        """Steps 1 to 6."""
+        """Perform issuing steps 1 to 6 with the given key."""
         digest = digest_of(document)
-        with self._marked(digest):
+        with self._mark_issuing(digest):
             await self.host.killpoint("after-canonical-form")
             await self.intents.begin(document, digest)
             await self.host.killpoint("after-intent")
@@ -464,32 +464,32 @@ class CivicTrustNode:
             return await self.store_and_log(signed)
 
     async def _reject(self, request: str, outcome: tuple[str, Value]) -> tuple[str, Value]:
-        """Make sure that a request of which the client is told that nothing happened is not carried out later, with another key.
+        """Log an abort before rejecting a request, so that a duplicate still in flight cannot be issued later with another key.
 
-        A second copy of it may still be under way.
+        If the request was issued meanwhile, return its index instead of `outcome`.
         """
         aborted = (await self.raft.propose(Request(f"abort {request}", 0, ("abort", request, "")))).result
         entry = self.ledger.find(request)
         return ("issued", entry.index) if aborted == ("rejected", "already issued") and entry is not None else outcome
 
     def known(self, request: str) -> Entry | None:
-        """The entry of a request that was carried out before; most repetitions end here."""
+        """Return the entry of an already issued request, or None.  This catches most retries."""
         return self.ledger.find(request)
 
     async def accept_signed(self, signed: Signed) -> tuple[str, Value]:
-        """Issue a document that its issuer has signed elsewhere."""
+        """Issue a document that was signed outside the cluster."""
         self._must_lead()
         why = self.ledger.objection(signed) or (None if self.known(signed.document.request) else signed.document.check_name())
         return await self.confirm(signed.document, await self.issue_signed(signed)) if why is None else ("rejected", why)
 
     async def issue_signed(self, signed: Signed) -> tuple[str, Value]:
-        """Steps 2 and 4 to 6, for a document that has its signature."""
-        with self._marked(signed.digest):
+        """Perform issuing steps 2 and 4 to 6 for an already signed document."""
+        with self._mark_issuing(signed.digest):
             await self.intents.begin(signed.document, signed.digest)
             return await self.store_and_log(signed)
 
     async def store_and_log(self, signed: Signed) -> tuple[str, Value]:
-        """Steps 4 to 6: documents first, so that what the log speaks of is there."""
+        """Perform issuing steps 4 to 6.  Storing comes first, so that the log never refers to a missing document."""
         if not await self.store_on_majority(signed):
             return ("retry", "the document could not be stored on a majority of nodes")
         await self.host.killpoint("after-cas-store")
@@ -498,15 +498,15 @@ class CivicTrustNode:
         return await self.conclude(signed, outcome)
 
     async def append(self, signed: Signed) -> tuple[str, Value]:
-        """Step 5: the entry in the replicated log."""
+        """Commit the document's entry to the replicated log (step 5)."""
         result = (await self.raft.propose(Request(session_of(signed), 0, issue_command(signed, self.time())))).result
         assert isinstance(result, tuple)
         return result
 
     async def conclude(self, signed: Signed, outcome: tuple[str, Value]) -> tuple[str, Value]:
-        """Step 6: the intent comes to its end; a document that was refused leaves the store.
+        """End the intent (step 6).
 
-        So does one whose request was issued in another form meanwhile, signed with an earlier key.
+        Remove the document from the store if it was rejected, or if its request was meanwhile issued with another key.
         """
         if outcome[0] == "issued" and self.ledger.has(signed.digest):
             await self.intents.end(signed.digest, "committed")
@@ -517,13 +517,13 @@ class CivicTrustNode:
         return outcome
 
     async def store_on_majority(self, signed: Signed) -> bool:
-        """Step 4: the document on this disk, then on enough others.  False if not enough answered."""
+        """Store the document on a majority, including this node (step 4).  Return False if too few nodes answered."""
         return await self.archive.store_on_majority(signed, self.raft.members)
 
-    # -- the log, wherever its leader is ----------------------------------------------------------
+    # -- proposing commands -----------------------------------------------------------------------
 
     async def submit(self, request: str, command: tuple[Value, ...]) -> tuple[str, Value] | None:
-        """Put a command into the log, here or at the leader; None if nobody could say in time what became of it."""
+        """Propose a command here or through the leader.  Return its outcome, or None if the outcome is unknown."""
         leader = self.raft.core.leader
         try:
             if leader == self.host.name:
@@ -539,7 +539,7 @@ class CivicTrustNode:
         return outcome if outcome[0] in ("issued", "aborted", "rejected") else None
 
     async def _propose_quietly(self, command: tuple[Value, ...]) -> None:
-        """Put a command into the log if this node leads; whoever leads next does it again otherwise."""
+        """Propose a command, ignoring timeouts and lost leadership.  The caller or the next leader will try again."""
         with trio.move_on_after(1.0):
             try:
                 await self.raft.propose(command)
@@ -550,13 +550,13 @@ class CivicTrustNode:
         if not self.leads():
             raise NotLeaderError(self.host.name, self.raft.core.leader)
 
-    def _marked(self, digest: str) -> _Marked:
-        """While entered, a document is being issued here, so recovery leaves it alone."""
-        return _Marked(self._issuing, digest)
+    def _mark_issuing(self, digest: str) -> _IssuingMark:
+        """Return a context manager that marks a document as being issued, so that recovery skips it."""
+        return _IssuingMark(self._issuing, digest)
 
 
-class _Marked:
-    """Counts how many tasks are issuing a document."""
+class _IssuingMark:
+    """A context manager that counts the tasks issuing a document."""
 
     def __init__(self, counts: dict[str, int], digest: str) -> None:
         self._counts = counts
@@ -579,10 +579,10 @@ def program(
     joining: bool = False,
     founders: tuple[str, ...] = (),
 ) -> Program:
-    """A node's program.  `founders` are the nodes that the cluster begins with, by default this one and its peers."""
+    """Return a node's host program.  `founders` are the initial members, by default this host and its peers."""
 
     async def live(host: Host) -> None:
-        """Until there is nothing left to do: a node with a damaged log has itself replaced, and begins again."""
+        """Run the node.  If its log is corrupt, have it replaced and start it again."""
         while True:
             replaced = await is_joining(host)
             try:
@@ -605,7 +605,7 @@ def program(
                     raise
             else:
                 return
-            # What was not written yet is gone; what the disk has is where the node goes on.
+            # Discard the in-memory state and restart from the disk.
             await wait_for_disk(host, trouble)
 
     return main

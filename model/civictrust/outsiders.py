@@ -1,8 +1,9 @@
-"""Two who are neither nodes nor ordinary clients: the thief of a key, and the operator who does something about it.
+"""Two external hosts of the scenario: Mallory, who uses stolen keys, and the operator, who replaces keys and changes members.
 
-The world tells them what happened by a message: `("stolen", issuer, secret)` and `("noticed", issuer)` to mallory,
-`("revoke", issuer, seconds ago)` to the operator, and
-`("add", name)` or `("remove", name)` when a node was installed or taken away.
+The scenario controls them with messages:
+
+- Mallory receives `("stolen", issuer, secret)` and `("noticed", issuer)`.
+- The operator receives `("revoke", issuer, seconds ago)`, `("add", name)` and `("remove", name)`.
 """
 
 from __future__ import annotations
@@ -22,22 +23,22 @@ from .proofs import FORGED
 __all__ = ["ask_cluster", "mallory", "members", "operator", "replace_key"]
 
 ATTEMPT = 0.3
-"""Seconds that one node gets to answer."""
+"""Seconds to wait for one node's reply."""
 
 PATIENCE = 1.0
-"""Seconds that the thief waits at most between two forgeries."""
+"""The longest pause between two forgeries, in seconds."""
 
 BURST = 8
-"""Forgeries that are submitted when the theft was noticed, so that some are under way when the key is revoked."""
+"""The number of forgeries submitted when the theft is noticed, so that some race with the revocation."""
 
 RUSH = 0.02
-"""Seconds within which they are submitted."""
+"""Seconds over which that burst is spread."""
 
 
 async def ask_cluster(host: Host, servers: tuple[str, ...], body: Value, memory: dict[str, Value]) -> Value:
-    """Ask until some node answers for the cluster, following redirections; for ever, so callers set a deadline.
+    """Send a request to the cluster, following redirects and retrying forever.  Callers must set their own deadline.
 
-    `memory["leader"]` remembers who answered last.
+    `memory["leader"]` caches the last node that answered.
     """
     server = str(memory.get("leader", servers[0]))
     turn = servers.index(server) if server in servers else 0
@@ -49,7 +50,7 @@ async def ask_cluster(host: Host, servers: tuple[str, ...], body: Value, memory:
         else:
             match reply:
                 case ("redirect", str(leader)) if leader != server:
-                    server = leader  # which may have joined after the servers were listed
+                    server = leader  # the leader may be a new node that is not in `servers`
                     turn = servers.index(leader) if leader in servers else turn
                     continue
                 case ("redirect", _) | ("retry" | "refused" | "PARTITION_MINORITY", *_):
@@ -62,7 +63,7 @@ async def ask_cluster(host: Host, servers: tuple[str, ...], body: Value, memory:
 
 
 async def members(host: Host, servers: tuple[str, ...]) -> tuple[str, ...]:
-    """The nodes that belong to the cluster.  The first server that knows a leader says so; if none does, it is the servers themselves."""
+    """Return the members according to the first server that knows a leader, or `servers` if none does."""
     for server in servers:
         try:
             reply = await host.request(server, ("status",), timeout=ATTEMPT)
@@ -75,9 +76,9 @@ async def members(host: Host, servers: tuple[str, ...]) -> tuple[str, ...]:
 
 
 async def mallory(host: Host) -> None:
-    """Sign documents with every key that comes into her hands, dated in the past.
+    """Forge backdated documents with every stolen key.
 
-    She does so now and then, hurries when she hears that the theft was noticed, and goes on trying afterwards.
+    Mallory submits forgeries at random intervals, and an extra burst when the theft is noticed.
     """
     keys: dict[str, _StolenKey] = {}
     async with trio.open_nursery() as nursery:
@@ -93,7 +94,7 @@ async def mallory(host: Host) -> None:
 
 
 class _StolenKey:
-    """A key in the hands of somebody else."""
+    """Submits forgeries with one stolen key."""
 
     def __init__(self, host: Host, issuer: str, secret: bytes) -> None:
         self._host = host
@@ -103,18 +104,18 @@ class _StolenKey:
         self._number = 0
 
     async def use(self) -> None:
-        """Forge one document after the other, for ever."""
+        """Submit forgeries at random intervals, forever."""
         while True:
             await self.forge()
             await trio.sleep(self._host.random.uniform(0.0, PATIENCE))
 
     async def hurry(self) -> None:
-        """Forge one more before it is too late."""
+        """Submit one forgery after a short random delay."""
         await trio.sleep(self._host.random.uniform(0.0, RUSH))
         await self.forge()
 
     async def forge(self) -> None:
-        """Have a document issued that the issuer knows nothing of."""
+        """Sign and submit one forged document."""
         self._number += 1
         document = Document(f"{FORGED}-{self._issuer}-{self._number}", self._issuer, "a title to somebody else's land", 0.0)
         submission = ("submit", content_of(issue_document(document, self._secret)))
@@ -123,7 +124,7 @@ class _StolenKey:
 
 
 async def operator(host: Host) -> None:
-    """Do as the runbook says, for ever."""
+    """Handle key thefts and membership changes as the scenario reports them, forever."""
     wishes: dict[str, str] = {}
     async with trio.open_nursery() as nursery:
         while True:
@@ -137,7 +138,7 @@ async def operator(host: Host) -> None:
 
 
 async def change_members(host: Host, name: str, wishes: dict[str, str]) -> None:
-    """Ask for a node to be added or removed until it is, since one change at a time is all that a cluster takes."""
+    """Retry adding or removing a node until it is done or superseded.  The cluster accepts one change at a time."""
     wish = wishes[name]
     while wishes[name] == wish:
         reply = await ask_cluster(host, host.peers, (f"{wish}-member", name), {})
@@ -147,9 +148,9 @@ async def change_members(host: Host, name: str, wishes: dict[str, str]) -> None:
 
 
 async def replace_key(host: Host, issuer: str, since: float) -> None:
-    """After a theft: replace the key, and issue anew what it signed meanwhile, but for the thief's documents.
+    """Replace a stolen key, and reissue its suspect documents except the forgeries.
 
-    `since` is when the key was stolen, in seconds since 1970.
+    `since` is the Unix time of the theft.
     """
     memory: dict[str, Value] = {}
     secret = host.random.randbytes(SECRET_SIZE)

@@ -1,4 +1,4 @@
-"""What must hold of CivicTrust's documents when a run is over: how each of them stands, and what its receipt proves."""
+"""Properties of the documents' verdicts and receipts at the end of a run."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ PROBLEMS = {
     "inclusion": "its proof does not lead to the root of its checkpoint",
     "hash": "it is for another document",
 }
-"""What `verify_receipt` finds, in words."""
+"""A description of each failure that `verify_receipt` returns."""
 
 FORGED = "forged"
-"""How the requests of a thief begin, so that people can tell them apart; nodes cannot."""
+"""The prefix of the thief's request names.  Checkers and the operator use it, but nodes do not."""
 
 
 class Proof(NamedTuple):
-    """What the final operation `proofs` returns of a document.  `problem` is what is wrong with its receipt, "" if nothing is known."""
+    """One document's row in the result of `proofs`.  `problem` is its receipt's failure, or "" if none was found."""
 
     request: str
     key: str
@@ -33,7 +33,7 @@ class Proof(NamedTuple):
 
 @dataclass(frozen=True)
 class ReceiptsVerify:
-    """Every receipt that the cluster shows proves that its document is in the transparency log.
+    """Every sampled receipt proves that its document is in the transparency log.
 
     Formula: no `Proof` names a problem.  Evidence: `bad-receipt`.  Cost: linear in the documents.
     """
@@ -41,13 +41,13 @@ class ReceiptsVerify:
     name: str = "ReceiptsVerify"
 
     def start(self) -> _ReceiptsMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _ReceiptsMonitor(self.name)
 
 
 @dataclass(frozen=True)
 class ForgedIsSuspect:
-    """What a thief had issued is suspect once the operator was told that the stolen key is replaced.
+    """Forged documents are suspect once the replacement of the stolen key has been acknowledged.
 
     Formula: for each key that the operator observes as `acknowledged` before `proofs` begins, no document that the thief signed with it is
     valid.  Evidence: `forged-is-valid`.  Cost: linear in the documents.
@@ -56,21 +56,21 @@ class ForgedIsSuspect:
     name: str = "ForgedIsSuspect"
 
     def start(self) -> _ForgedMonitor:
-        """A fresh monitor."""
+        """Return a new monitor."""
         return _ForgedMonitor(self.name)
 
 
 @dataclass
 class _Monitor:
-    """Waits for the proofs, and judges each.  `orderly` is what is true of documents with which nothing is wrong."""
+    """Base class of the monitors that check each row of `proofs`.  `valid_reason` ends the reason in a valid verdict."""
 
-    orderly: ClassVar[str]
+    valid_reason: ClassVar[str]
 
     name: str
     replaced: set[Value] = field(default_factory=set)
-    """Stolen keys that were replaced, as far as the operator knows."""
+    """The stolen keys whose replacement was acknowledged."""
     open: dict[int, frozenset[Value]] = field(default_factory=dict)
-    """The same when `proofs` began, by operation."""
+    """The value of `replaced` at the start of each `proofs` operation."""
     seen: int = 0
 
     kinds = (Invoke, Complete, Observe)
@@ -87,34 +87,34 @@ class _Monitor:
             assert isinstance(event.result, tuple)
             self.seen += len(event.result)
             for proof in event.result:
-                wrong = self.judge(Proof(*proof), self.open[event.operation])
+                wrong = self.check(Proof(*proof), self.open[event.operation])
                 if wrong is not None:
                     line = f"{event.process} was told so at {event.time:.3f} s"
                     evidence = Evidence(wrong[0], (line,), (event.operation,), (event.index,))
                     return Verdict(self.name, Status.INVALID, wrong[1], evidence)
         return None
 
-    def judge(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
-        """What is wrong with a document: the kind of evidence, and the reason."""
+    def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
+        """Return the evidence kind and the reason if the document violates the property, else None."""
         raise NotImplementedError
 
     def finish(self) -> Verdict:
-        """Valid: no document was wrong."""
-        return Verdict(self.name, Status.VALID, f"{self.seen} documents, {self.orderly}" if self.seen else "no document was looked at")
+        """Return a valid verdict, since no document violated the property."""
+        return Verdict(self.name, Status.VALID, f"{self.seen} documents, {self.valid_reason}" if self.seen else "no document was looked at")
 
 
 class _ReceiptsMonitor(_Monitor):
-    orderly = "and no receipt that was looked at is wrong"
+    valid_reason = "and no receipt that was looked at is wrong"
 
-    def judge(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:  # noqa: ARG002  # of no interest here
+    def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:  # noqa: ARG002  # part of the interface
         problem = PROBLEMS.get(proof.problem, proof.problem)
         return ("bad-receipt", f"the receipt of {proof.request} proves nothing: {problem}") if problem else None
 
 
 class _ForgedMonitor(_Monitor):
-    orderly = "and none that a thief had issued is valid after his key was replaced"
+    valid_reason = "and none that a thief had issued is valid after his key was replaced"
 
-    def judge(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
+    def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
         if proof.key not in replaced or proof.verdict == DocumentVerdict.SUSPECT or not proof.request.startswith(FORGED):
             return None
         reason = f"the thief of the key {proof.key} had {proof.request} issued, and it is {proof.verdict} after the key was replaced"

@@ -1,15 +1,14 @@
-"""What a crash leaves behind, and how it is made whole.
+"""Recovery of partial issuances.
 
-Issuing takes several steps on several disks.  Whoever dies in between leaves a **partial issuance**: a document in some store that
-has no place in the log.  Recovery brings each to an end, by one of two policies:
+Issuing takes several steps on several disks.  A crash in between can leave a **partial issuance**: a stored document without a log entry.
+Recovery resolves it by one of two policies:
 
-- `complete`: the document was signed, so it is valid: store it on a majority, and propose its log entry again.  Log entries carry the
-  request's name, so an entry that was already there, or that two nodes complete at the same time, takes effect once.
-- `rollback`: propose an abort.  Only when the abort has its place in the log, so that no entry for it can follow, is the document
-  removed from the store.
+- `complete`: store the signed document on a majority and propose its entry again.  The ledger applies each request name once, so duplicate
+  proposals are harmless.
+- `rollback`: propose an abort.  Remove the document only after the abort is committed, when no entry for it can follow.
 
-Both end in the log, never in a local decision, because a proposal of a dead leader may still be under way.  So recovery may be run at
-any time, by any number of nodes, any number of times, and may be killed itself at any point.
+Both policies decide through the log, because a crashed leader's proposal may still commit.  Recovery can therefore run at any time,
+repeatedly and on several nodes at once, and it can itself be killed at any point.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ KillPoint = Callable[[str], Awaitable[None]]
 
 
 class LogWriter(Protocol):
-    """Puts a command into the replicated log, wherever the leader is."""
+    """The parts of a node that recovery uses."""
 
     @property
     def ledger(self) -> Ledger:
@@ -39,26 +38,26 @@ class LogWriter(Protocol):
         ...
 
     def time(self) -> float:
-        """The time to put into a log entry, in seconds."""
+        """Return the timestamp for a new log entry, in seconds."""
         ...
 
     async def store_on_majority(self, signed: Signed) -> bool:
-        """Have a document stored on a majority of nodes; False if not enough of them answered."""
+        """Store a document on a majority of nodes.  Return False if too few answered."""
         ...
 
     async def submit(self, request: str, command: tuple[Value, ...]) -> tuple[str, Value] | None:
-        """What became of the command, or None if nobody could say in time."""
+        """Propose a command through the leader.  Return its outcome, or None if the outcome is unknown."""
         ...
 
 
 class Recovered(msgspec.Struct):
-    """What one run of recovery did."""
+    """The counts from one run of recovery."""
 
     completed: int = 0
     rolled_back: int = 0
     aborted: int = 0
     left: int = 0
-    """Partial issuances that could not be brought to an end now, for want of a leader."""
+    """Partial issuances that remain because no leader or majority answered."""
 
 
 async def recover_partial_issuances(
@@ -72,12 +71,19 @@ async def recover_partial_issuances(
     read: Callable[[str], Awaitable[Signed | None]] | None = None,
     observe: Callable[..., None] = lambda **_: None,
 ) -> Recovered:
-    """Bring every partial issuance that this node can see to an end.  Idempotent.
+    """Resolve every partial issuance on this node.  Idempotent.
 
-    `policy` is `complete` or `rollback`; `busy` says which documents are being issued right now, which are left alone; `read` reads a
-    document, and may say None of a damaged one, by default `store.get`.  `observe` is called with `partial=(request, state)` when a
-    partial issuance is `found`, and again when it is `completed`, `rolled back` or `left` for later.
-    Cost: a look at the documents that came into the store since the last time; per partial issuance one read and one proposal.
+    Cost: a scan of the documents not yet known to be logged, and one read and one proposal per partial issuance.
+
+    Args:
+        store: The node's content store.
+        log: The node's access to the replicated log.
+        intents: The node's intent log.
+        policy: `complete` or `rollback`.
+        busy: Returns True for the digest of a document that is being issued and must be skipped.
+        killpoint: Awaited with the name of each kill point.
+        read: Reads a document, and may return None for a damaged one.  The default is `store.get`.
+        observe: Called with `partial=(request, state)`, first as `found`, then as `completed`, `rolled back` or `left`.
     """
     done = Recovered()
     for digest in tuple(store.unlogged):
@@ -90,7 +96,7 @@ async def recover_partial_issuances(
         if signed is None:
             continue
         await killpoint("recovery-found-partial")
-        if log.ledger.has(digest):  # its entry came while it was read
+        if log.ledger.has(digest):  # its entry was applied during the read
             store.logged(digest)
             continue
         observe(partial=(signed.document.request, "found"))
@@ -110,16 +116,16 @@ async def recover_partial_issuances(
 
 
 async def _complete(signed: Signed, store: ContentStore, log: LogWriter, done: Recovered) -> None:
-    # The copy that was found may be the only one; the log must not speak of what a single disk holds.
+    # This may be the only copy, and a logged document must be on a majority.
     stored = await log.store_on_majority(signed)
-    # With the present time: if the document was signed by a thief, it must not count as older than the theft.
+    # Use the current time, so that a forgery does not count as older than the theft.
     outcome = await log.submit(session_of(signed), issue_command(signed, log.time())) if stored else None
     if outcome is None:
         done.left += 1
     elif outcome[0] == "issued":
         done.completed += 1
     else:
-        # Refused for good: the key was revoked meanwhile, or the request aborted.
+        # The rejection is permanent, for example because the key was revoked or the request aborted.
         await store.remove(signed.digest)
         done.rolled_back += 1
 
@@ -133,14 +139,14 @@ async def _roll_back(signed: Signed, store: ContentStore, log: LogWriter, done: 
         await store.remove(signed.digest)
         done.rolled_back += 1
     else:
-        # Issued after all: the entry was under way.  This node will see it when its log catches up.
+        # An entry in flight issued the document first.  This node will see it when its log catches up.
         done.completed += 1
 
 
 async def _end_intents(
     store: ContentStore, log: LogWriter, intents: IntentLog, busy: Callable[[str], bool], done: Recovered
 ) -> None:
-    """Open intents whose document is in the log are committed; those whose document is nowhere come to nothing."""
+    """End open intents: as committed if the document is logged, or as aborted if it is not in the store either."""
     for intent in intents.open:
         if busy(intent.digest):
             continue
@@ -152,15 +158,15 @@ async def _end_intents(
 
 
 def issue_command(signed: Signed, at: float = 0.0) -> tuple[Value, ...]:
-    """The log entry of a document; `at` is the proposing node's time in seconds, 0 if it does not say."""
+    """Return the log command that issues a document.  `at` is the proposer's time in seconds, or 0 if unknown."""
     document = signed.document
     return ("issue", document.request, document.signer, signed.digest, signed.signature, at, document.replaces)
 
 
 def session_of(signed: Signed) -> str:
-    """Return the Raft session of a document's log entry.
+    """Return the Raft session name for a document's log entry.
 
-    Raft answers a repeated session with its first result, so the name is the digest and nothing that a client chose.  The ledger keeps
-    two different documents from being issued for one request.
+    Raft answers a repeated session with its first result, so the name is the digest and not a name that a client chose.  The ledger
+    prevents two documents from being issued for one request.
     """
     return f"issue {signed.digest}"

@@ -1,4 +1,4 @@
-"""CivicTrust as a scenario: three nodes issue documents while they are killed, cut off, and robbed of a key."""
+"""The CivicTrust scenario: three nodes issue documents under crashes, partitions and key theft."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ NOTARY = "notary"
 """The issuer whose keys clients rotate and revoke.  It is separate, so that the other issuers can always sign."""
 LOG = "log"
 RECEIPTS = 3
-"""How many of the first and of the last documents have their receipts verified in the end."""
+"""The final check verifies the receipts of this many documents at each end of the ledger."""
 
 _keys = KeyRing((*ISSUERS, NOTARY))
 _log_secret = sha256(b"civictrust/log").digest()
@@ -62,7 +62,7 @@ _log_key = public_key(_log_secret)
 
 
 def log_crashes() -> FaultMix:
-    """The host of the transparency log dies, or loses power."""
+    """Return faults that kill the transparency log's host or cut its power."""
 
     def draw(random: Random, _cast: Cast) -> Fault:
         down = downtime_of(random)
@@ -74,7 +74,7 @@ def log_crashes() -> FaultMix:
 
 
 def full_log_disk() -> FaultMix:
-    """The disk of the transparency log's host takes nothing for a while."""
+    """Return faults that temporarily fill the transparency log's disk."""
 
     def draw(random: Random, _cast: Cast) -> Fault:
         return faults.DiskFull(target=LOG, duration=random.choice((0.3, 1.0, 3.0)))
@@ -83,7 +83,7 @@ def full_log_disk() -> FaultMix:
 
 
 def issued(operation: Operation) -> tuple[Value, ...] | None:
-    """The document that an acknowledged issue speaks of."""
+    """Return the document number of a successful `issue` as a 1-tuple, or None for other operations."""
     if operation.function != "issue" or not operation.ok:
         return None
     assert isinstance(operation.argument, tuple)
@@ -107,9 +107,9 @@ async def _read_notary_keys(client: Client) -> tuple[tuple[str, str, str], ...]:
 class CivicTrust(Scenario):
     """A replicated issuance cluster.
 
-    Clients issue documents, look them up, and list the whole log; requests are repeated until some leader answers.  They also compete for
-    request names, and rotate and revoke the keys of one issuer.  Every document is anchored in a transparency log, a host of its own.  The
-    run ends with an audit of the log, an inventory of every node, and a look at how the documents stand.
+    Clients issue, look up and list documents, retrying until a leader answers.  They also compete for request names, and rotate and revoke
+    the keys of one issuer.  Every document is anchored in a transparency log on a separate host.  The run ends with an audit of the log, an
+    inventory of every node and a check of verdicts and receipts.
     """
 
     name = "civictrust"
@@ -171,10 +171,10 @@ class CivicTrust(Scenario):
         "batch": (64, 1),
         "policy": ("complete", "rollback"),
         "pre_vote": (True, False),
-        # The longest election timeout: with little room above the shortest, candidates often stand against each other.
+        # The longest election timeout.  A value close to the shortest (0.15 s) causes frequent split votes.
         "election_timeout": (0.3, 0.16),
         "snapshot_every": (1000, 8, 2),
-        "snapshot_chunk": (1024,),  # so that snapshots come in several parts
+        "snapshot_chunk": (1024,),  # small, so that snapshots need several chunks
     }
     calm = 2.5
     killpoints = (
@@ -206,7 +206,7 @@ class CivicTrust(Scenario):
         FilesIntact(),
         AppendOnly(),
         OneLeafPerDigest(),
-        # Before linearizability, which looks now and then only: a duplicate then has one name, however long the run was.
+        # Before linearizability, which is checked only periodically, so that a duplicate always violates the same property first.
         NoDuplicates("audit"),
         Linearizable(IssuanceLedger(), functions=frozenset({"issue", "lookup", "audit"})),
         Durable(issued, "audit"),
@@ -220,7 +220,7 @@ class CivicTrust(Scenario):
     )
     liveness = (Converges("state_hash"), Terminal(), Progress(), NothingPartial(), Anchored(), CopiesEverywhere(), WorksAgain())
 
-    # Whoever begins with an empty disk after others were removed must not take itself for the whole cluster.
+    # With `founders`, a node that restarts with an empty disk after others were removed cannot mistake itself for the whole cluster.
     hosts: Mapping[str, Program] = dict.fromkeys(FOUNDERS, program(CivicTrustNode, _keys, _log_key, founders=FOUNDERS))
     spares: Mapping[str, Program] = {"n4": program(CivicTrustNode, _keys, _log_key, joining=True)}
 
@@ -237,7 +237,7 @@ class CivicTrust(Scenario):
 
     @classmethod
     def _install(cls) -> None:
-        """Give every host the program of this class, and the nodes the names of those that the cluster begins with."""
+        """Build the programs of all hosts from this class's `node`, `log` and initial members."""
         cls.hosts = dict.fromkeys(cls.hosts, program(cls.node, _keys, _log_key, founders=tuple(cls.hosts)))
         cls.spares = dict.fromkeys(cls.spares, program(cls.node, _keys, _log_key, joining=True))
         cls.outsiders = {**cls.outsiders, LOG: transparency_log(_log_secret, log=cls.log)}
@@ -250,7 +250,7 @@ class CivicTrust(Scenario):
 
     @operation(document=unique, issuer=ISSUERS, weight=4.0)
     async def issue(self, client: Client, document: int, issuer: str) -> int:
-        """Have a document issued; its log index."""
+        """Issue a document and return its log index."""
         request = ("issue", f"d{document}", issuer, f"subject {document}", trio.current_time())
         match await ask_cluster(client, client.servers, request, client.memory):
             case ("issued", int(index)):
@@ -262,13 +262,13 @@ class CivicTrust(Scenario):
 
     @operation(document=range(1, 20))
     async def lookup(self, client: Client, document: int) -> int | None:
-        """The log index of a document, None if it was not issued."""
+        """Return the log index of a document, or None if it was not issued."""
         reply = await ask_cluster(client, client.servers, ("lookup", f"d{document}"), client.memory)
         return reply if isinstance(reply, int) else None
 
     @operation(final=True, weight=1.0)
     async def audit(self, client: Client) -> tuple[int, ...]:
-        """All documents that clients had issued, in the order of the log."""
+        """Return the numbers of the documents from `issue` calls, in log order."""
         reply = await ask_cluster(client, client.servers, ("audit",), client.memory)
         assert isinstance(reply, tuple)
         return tuple(int(request[1:]) for request in reply if request.startswith("d"))
@@ -303,7 +303,7 @@ class CivicTrust(Scenario):
 
     @operation(final=True, timeout=3.0)
     async def inventory(self, client: Client) -> tuple[Value, ...]:
-        """What every node holds: its name, digests in its ledger, digests in its store, number of open intents."""
+        """Return each node's name, the digests in its ledger, the digests in its store and its number of open intents."""
         inventory = []
         for server in await members(client, client.servers):
             match await client.request(server, ("inventory",), timeout=0.5):
@@ -315,14 +315,14 @@ class CivicTrust(Scenario):
 
     @operation(final=True, timeout=3.0)
     async def proofs(self, client: Client) -> tuple[Value, ...]:
-        """How each document stands; see `Proof`.  Only a few have their receipts looked at."""
+        """Return a `Proof` for each document.  Only the first and last few receipts are verified."""
         documents = await ask_cluster(client, client.servers, ("documents", ""), client.memory)
         assert isinstance(documents, tuple)
         looked_at = {*documents[:RECEIPTS], *documents[-RECEIPTS:]}
         return tuple([Proof(row[0], row[1], row[4], await self.problem(client, row) if row in looked_at else "") for row in documents])
 
     async def problem(self, client: Client, document: tuple[str, str, str, int, str]) -> str:
-        """What is wrong with a document's receipt, if it has one by now."""
+        """Return the failure of a document's receipt, or "" if the receipt is valid or still pending."""
         match await ask_cluster(client, client.servers, ("receipt", document[0]), client.memory):
             case ("anchored", bytes(receipt)):
                 return verify_receipt(Receipt.decode(receipt), bytes.fromhex(document[2]), _log_key) or ""
@@ -333,7 +333,7 @@ class CivicTrust(Scenario):
     # -- a stolen key -----------------------------------------------------------------------------
 
     def compromise(self, world: World, key: str) -> tuple[str, ...]:
-        """Mallory gets a copy of an issuer's key."""
+        """Give Mallory a copy of an issuer's key."""
         secret = _keys.secrets.get(key)
         if secret is None:
             return ()
@@ -342,16 +342,16 @@ class CivicTrust(Scenario):
         return ("mallory",)
 
     def notice(self, world: World, key: str) -> None:
-        """The operator is told to revoke it, and the thief hears of it."""
+        """Tell the operator to replace the stolen key, and warn Mallory."""
         world.tell("mallory", ("noticed", key))
         world.tell("operator", ("revoke", key, world.now - self._stolen.get(key, world.now)))
 
     # -- members ----------------------------------------------------------------------------------
 
     def added(self, world: World, host: str) -> None:
-        """The operator is told of a new node."""
+        """Tell the operator to add the node to the cluster."""
         world.tell("operator", ("add", host))
 
     def removed(self, world: World, host: str) -> None:
-        """The operator is told that a node is gone."""
+        """Tell the operator to remove the node from the cluster."""
         world.tell("operator", ("remove", host))

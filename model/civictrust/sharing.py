@@ -1,4 +1,4 @@
-"""One sync for many: tasks that need the same thing made durable at the same time share one disk operation (group commit)."""
+"""Group commit: concurrent tasks share one disk sync."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ __all__ = ["SharedSync"]
 
 
 class SharedSync:
-    """Calls `sync` as often as needed, and not once for every task.
+    """Coalesces concurrent calls of `sync`.
 
-    Awaiting an instance returns when a call of `sync` that began after that moment has ended.  Tasks that come while one is under way
-    therefore wait for the next, which serves them all.  An error of `sync` is raised in the task that made the call; the others try again.
+    A call returns after a `sync` that started later than the call has finished.  Tasks that arrive during a sync therefore share the next
+    one.  If `sync` raises, the task that ran it gets the error and the others try again.
     """
 
     def __init__(self, sync: Callable[[], Awaitable[None]]) -> None:

@@ -1,11 +1,10 @@
 """The content store: signed documents by digest, on the host's disk.
 
-Documents that are put at the same time go into one file, a **pack**, so that they share one write and one sync.  A pack is text: a line
-with its version, then one line for each document, its digest and what `content_of` gives.  A document that comes alone is a file of its
-own, whose name is the digest.
+Documents stored at the same time share one file, a **pack**, and so one write and one sync.  A pack has a version line, then one line per
+document with its digest and its `content_of` bytes.  A document stored alone gets its own file, named after its digest.
 
-A file is written under a temporary name, synced, renamed, and its directory synced; only then are its documents there.  So a name in the
-store always holds whole documents, whatever is lost at whatever moment.  Reading checks the content against the digest.
+A file is written under a temporary name, synced and renamed, and then its directory is synced.  So a crash never leaves a partial file
+under a final name.  Reads check the content against the digest.
 """
 
 from __future__ import annotations
@@ -27,37 +26,37 @@ PARTIAL = ".partial"
 HEADER = b"civictrust-pack 1\n"
 
 PACK_BYTES = 1 << 20
-"""A pack holds documents up to this size; a longer one is a file of its own."""
+"""Maximum size of a pack's documents in bytes.  A larger document gets its own file."""
 
 
 class StoreCorruptionError(ValueError):
-    """A file of the store does not hold what it should."""
+    """A stored file does not match its document's digest."""
 
 
 class ContentStore:
-    """Documents below one directory of a disk."""
+    """The documents in one directory of a disk."""
 
     def __init__(self, disk: Disk, directory: str = "store") -> None:
         self._disk = disk
         self._directory = directory
-        self._files: dict[str, str] = {}  # by digest, the file that holds the document
+        self._files: dict[str, str] = {}  # file name by digest
         self._waiting: dict[str, Signed] = {}
         self.unlogged: dict[str, None] = {}
-        """Documents that came into the store and of which `logged` has not told yet that they have their place in the log."""
-        # The same document may be put and removed by several tasks at once: a retry, a copy for a peer, recovery.
+        """The digests of stored documents that have not been passed to `logged` yet."""
+        # Retries, peers' copies and recovery may put and remove the same document concurrently.
         self._changing = trio.Lock()
         self._written = SharedSync(self._write_waiting)
 
     def __contains__(self, digest: object) -> bool:
-        """True if a document is there, as far as this store knows without looking at the disk."""
+        """Return True if the document is in the in-memory index.  The disk is not read."""
         return digest in self._files
 
     async def put(self, signed: Signed) -> None:
-        """Keep a document, durably; nothing to do if it is there."""
+        """Store a document durably, unless it is already stored."""
         await self.put_all((signed,))
 
     async def put_all(self, documents: Iterable[Signed]) -> None:
-        """Keep several, durably."""
+        """Store several documents durably."""
         new = [signed for signed in documents if signed.digest not in self._files]
         for signed in new:
             self.unlogged[signed.digest] = None
@@ -66,7 +65,7 @@ class ContentStore:
             await self._written()
 
     async def _write_waiting(self) -> None:
-        """Write what has been put by now.  What an error or a cancellation leaves unwritten waits for the next call."""
+        """Write the queued documents.  After an error or cancellation, unwritten ones stay queued for the next call."""
         for batch in _batches(tuple(self._waiting.values())):
             async with self._changing:
                 documents = [signed for signed in batch if signed.digest in self._waiting]  # others were removed meanwhile
@@ -79,11 +78,11 @@ class ContentStore:
                     self._waiting.pop(signed.digest, None)
 
     async def write(self, signed: Signed) -> None:
-        """Write a document as a file of its own, whether it is there or not."""
+        """Write a document to its own file, even if it is already stored."""
         await self.write_file(*_file_of((signed,)))
 
     async def write_file(self, name: str, content: bytes) -> None:
-        """Write a file so that its name never holds less than all of it."""
+        """Write a file atomically and durably."""
         path = f"{self._directory}/{name}"
         await self._disk.write(path + PARTIAL, content)
         await self._disk.fsync(path + PARTIAL)
@@ -91,16 +90,16 @@ class ContentStore:
         await self._disk.fsync_directory(self._directory)
 
     async def get(self, digest: str) -> Signed | None:
-        """The document with that digest, or None.
+        """Return the document with this digest, or None if it is not stored.
 
         Raises:
-            StoreCorruptionError: the file does not hold it.
+            StoreCorruptionError: The stored content does not match the digest.
         """
         content = await self.content(digest)
         return None if content is None else parse_signed(content)
 
     async def content(self, digest: str) -> bytes | None:
-        """The same as bytes, as `content_of` gives them."""
+        """Like `get`, but return the stored bytes without parsing them."""
         name = self._files.get(digest, digest)
         try:
             content = await self._disk.read(f"{self._directory}/{name}")
@@ -113,9 +112,9 @@ class ContentStore:
         return content
 
     async def check(self) -> tuple[dict[str, bytes], tuple[str, ...]]:
-        """Read every file: the contents of the documents that are there and whole, by digest, and the digests of damaged ones.
+        """Read every file.  Return the contents of the intact documents by digest, and the digests of the damaged ones.
 
-        Cost: one disk operation for each file.
+        Cost: one disk read per file.
         """
         whole: dict[str, bytes] = {}
         damaged = []
@@ -137,15 +136,15 @@ class ContentStore:
         return whole, tuple(damaged)
 
     async def digests(self) -> tuple[str, ...]:
-        """The digests of all documents, sorted."""
+        """Return the sorted digests of all documents."""
         return tuple(sorted(self._files))
 
     def logged(self, digest: str) -> None:
-        """The document has its place in the log."""
+        """Record that the document has a log entry."""
         self.unlogged.pop(digest, None)
 
     async def put_aside(self, digest: str) -> None:
-        """Take a damaged document out of the store; what there is of it is kept as `damaged/DIGEST`."""
+        """Quarantine a damaged document by moving its remains to `damaged/DIGEST`."""
         async with self._changing:
             name = self._files.pop(digest, digest)
             if name.endswith(PACK):
@@ -157,7 +156,7 @@ class ContentStore:
                 await self._disk.fsync_directory(self._directory)
 
     async def remove(self, digest: str) -> None:
-        """Forget a document, durably."""
+        """Remove a document durably."""
         async with self._changing:
             self.unlogged.pop(digest, None)
             self._waiting.pop(digest, None)
@@ -172,14 +171,14 @@ class ContentStore:
                 await self._disk.fsync_directory(self._directory)
 
     async def _rewrite(self, name: str, content: bytes, without: str) -> None:
-        """Write a pack again without one of its documents."""
+        """Rewrite a pack without the document whose digest is `without`."""
         gone = without.encode() + b" "
         await self.write_file(name, b"".join(line for line in content.splitlines(keepends=True) if not line.startswith(gone)))
 
     async def clean(self) -> tuple[tuple[str, str], ...]:
-        """After a restart: drop what was being written; what has its final name is made durable, since it may be acted upon.
+        """Rebuild the index after a restart.  Delete temporary files and sync the directory, since callers will rely on its files.
 
-        Returns the packs in which something cannot even be told by name, each with what is wrong.
+        Return a (path, problem) pair for each pack with a bad header or a line that has no readable digest.
         """
         damaged = []
         for name in await self._disk.list(self._directory):
@@ -202,7 +201,7 @@ class ContentStore:
 
 
 def _batches(documents: Sequence[Signed]) -> Iterator[Sequence[Signed]]:
-    """What goes into one file each."""
+    """Split documents into groups that each fit in one file."""
     first = size = 0
     for place, signed in enumerate(documents):
         size += len(content_of(signed))
@@ -214,7 +213,7 @@ def _batches(documents: Sequence[Signed]) -> Iterator[Sequence[Signed]]:
 
 
 def _file_of(documents: Sequence[Signed]) -> tuple[str, bytes]:
-    """The name and the content of a file with these documents.  Equal documents make equal names, so that nothing else is overwritten."""
+    """Return the file name and content for these documents.  The name depends on their digests, so no other file is overwritten."""
     if len(documents) == 1:
         return documents[0].digest, content_of(documents[0])
     name = sha256("".join([signed.digest for signed in documents]).encode()).hexdigest()
@@ -222,13 +221,13 @@ def _file_of(documents: Sequence[Signed]) -> tuple[str, bytes]:
 
 
 def _line_of(pack: bytes, digest: str) -> bytes:
-    """What a pack has for a document; empty if nothing can be found."""
+    """Return a document's content from a pack, or empty bytes if it is not found."""
     name = b"\n" + digest.encode() + b" "
     start = pack.find(name) + len(name)
     return b"" if start < len(name) else pack[start : pack.find(b"\n", start)]
 
 
 def _digest_in(line: bytes) -> str:
-    """The digest at the beginning of a pack's line; empty if there is none."""
+    """Return the digest at the start of a pack's line, or "" if the line is malformed."""
     digest = line[:64].decode("ascii", "replace")
     return digest if line[64:65] == b" " and line.endswith(b"\n") and all(letter in "0123456789abcdef" for letter in digest) else ""

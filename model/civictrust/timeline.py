@@ -1,15 +1,14 @@
-"""The keys of each issuer over the log: when each begins to count, and when it ends.
+"""The validity period of each issuer's keys, measured in log indices.
 
-A timeline is measured in log indices.  A key counts for entries from its `start` on and before its `end`.  Rotation has two forms:
+A key is valid from its `start` up to but excluding its `end`.  There are two kinds of rotation:
 
-- ordinary: the new key signs from now on, and the previous one still verifies until a time (the end of the overlap).  That time becomes an
-  index when the ledger's time reaches it: the key ends at the first index whose ledger time is not before it.
-- emergency: there is no overlap, and the old key's end is the new key's start.
+- Ordinary: the new key signs from now on, and the previous key stays valid during an overlap.  It ends at the first index whose ledger time
+  reaches the end of the overlap.
+- Emergency: there is no overlap, and the old key ends where the new key starts.
 
-A revocation is kept apart from the end (`Ledger.revocations`), because it also says something about documents that are already issued.  It
-stops the key as an end does.  When the active key is revoked, its issuer has no active key until a new one is introduced: a key in its
-overlap never signs again.  A key that is introduced after all others have stopped starts where the last one stopped, so that a timeline
-has no gap.
+A revocation also stops a key.  It is stored separately (`Ledger.revocations`), because it can affect documents that are already issued.
+After its active key is revoked, an issuer has no active key until a new one is added.  A key in its overlap is not reactivated, except by
+version 1 commands (see `resume`).  A key added after all others have stopped starts where the last one stopped, so a timeline has no gaps.
 """
 
 from __future__ import annotations
@@ -23,12 +22,12 @@ __all__ = ["Key", "KeyStatus", "Timeline"]
 
 
 class KeyStatus(StrEnum):
-    """What a key is good for now."""
+    """The current state of a key."""
 
     ACTIVE = "active"
-    """It signs new documents."""
+    """The key signs new documents."""
     OVERLAP = "overlap"
-    """It was replaced and signs nothing new, but its signatures are still accepted."""
+    """The key was replaced and signs nothing new, but its signatures are still accepted."""
     ENDED = "ended"
     REVOKED = "revoked"
 
@@ -36,8 +35,8 @@ class KeyStatus(StrEnum):
 class Key(msgspec.Struct, frozen=True, array_like=True):
     """A key of an issuer.  The id of an issuer's first key is the issuer's name.
 
-    `sealed` is the secret, encrypted for the nodes (`KeyRing.seal`), empty for keys that the installation began with.
-    `start` and `end` are log indices; `overlap_end` is the time in seconds at which the key will end, if that lies ahead.
+    `sealed` is the encrypted secret (`KeyRing.seal`), or empty for an initial key.  `start` and `end` are log indices.  `overlap_end` is
+    the time in seconds at which a key in its overlap expires.
     """
 
     key: str
@@ -45,21 +44,21 @@ class Key(msgspec.Struct, frozen=True, array_like=True):
     public: bytes
     sealed: bytes = b""
     introduced: int = 0
-    """Log index of the command that introduced it; 0 for keys that the installation began with."""
+    """The log index of the command that added the key, or 0 for an initial key."""
     start: int = 0
     end: int | None = None
     overlap_end: float | None = None
 
     @property
     def named(self) -> str:
-        """How sentences speak of it."""
+        """A phrase that names the key in messages."""
         return f"the key of {self.issuer}" if self.key == self.issuer else f"the key {self.key}"
 
 
 class Timeline:
-    """The keys of all issuers, by id, in the order in which they were introduced.
+    """The keys of all issuers, by id, in the order in which they were added.
 
-    `revoked` are the log indices of revocations by key id.  The timeline reads the mapping and never changes it.
+    `revoked` maps key ids to the log indices of their revocations.  The timeline only reads it.
     """
 
     def __init__(self, keys: Iterable[Key], revoked: Mapping[str, int]) -> None:
@@ -72,20 +71,20 @@ class Timeline:
         return iter(self._keys.values())
 
     def get(self, key: str) -> Key | None:
-        """The key of that id."""
+        """Return the key with this id, or None."""
         return self._keys.get(key)
 
     def of(self, issuer: str) -> tuple[Key, ...]:
-        """An issuer's keys, the first one first."""
+        """Return the issuer's keys, oldest first."""
         return tuple(key for key in self._keys.values() if key.issuer == issuer)
 
     def stop(self, key: Key) -> int | None:
-        """The index at which a key ended or was revoked, whichever came first; None if it still counts."""
+        """Return the index at which the key ended or was revoked, whichever is earlier, or None if it is still valid."""
         stops = [index for index in (key.end, self._revoked.get(key.key)) if index is not None]
         return min(stops, default=None)
 
     def active(self, issuer: str) -> Key | None:
-        """Return the key that signs new documents: the latest that still counts, unless it is in its overlap."""
+        """Return the issuer's latest valid key, or None if there is none or it is in its overlap."""
         key = self._latest(issuer)
         return key if key is not None and key.overlap_end is None else None
 
@@ -93,7 +92,7 @@ class Timeline:
         return next((key for key in reversed(self.of(issuer)) if self.stop(key) is None), None)
 
     def status(self, key: Key) -> KeyStatus:
-        """What a key is good for now."""
+        """Return the key's current status."""
         if key.key in self._revoked:
             return KeyStatus.REVOKED
         if key.end is not None:
@@ -101,11 +100,11 @@ class Timeline:
         return KeyStatus.ACTIVE if key == self.active(key.issuer) else KeyStatus.OVERLAP
 
     def next_deadline(self) -> float | None:
-        """The earliest time at which an overlap ends, None if none does."""
+        """Return the earliest time at which an overlap ends, or None."""
         return min((key.overlap_end for key in self._keys.values() if key.overlap_end is not None), default=None)
 
     def objection(self, new: Key) -> str | None:
-        """Why a key cannot be introduced, or None if it can."""
+        """Return the reason why a key cannot be added, or None if it can."""
         if not all(0 < len(name) <= 100 and name.isprintable() and name == name.strip() for name in (new.key, new.issuer)):
             return "a key and its issuer need names of 1 to 100 printable characters"
         if len(new.public) != 32:
@@ -122,9 +121,9 @@ class Timeline:
         return None
 
     def introduce(self, key: Key, overlap_end: float | None) -> None:
-        """Let a key take over at the index of its introduction.
+        """Add a key and make it active from its `introduced` index.
 
-        The issuer's earlier keys count until the time `overlap_end`, or until this index if that is None.
+        The issuer's earlier keys stay valid until the time `overlap_end`.  If that is None, they end at once.
         """
         earlier = self.of(key.issuer)
         stops = [self.stop(other) for other in earlier]
@@ -138,15 +137,15 @@ class Timeline:
         self._keys[key.key] = msgspec.structs.replace(key, start=start)
 
     def reach(self, time: float, index: int) -> None:
-        """The ledger's time has become `time` at this index: keys whose overlap is over end here."""
+        """End, at `index`, every key whose overlap has expired by `time`."""
         for key in tuple(self._keys.values()):
             if key.overlap_end is not None and key.overlap_end <= time:
                 self._end(key, index)
 
     def resume(self, issuer: str) -> None:
-        """Make the latest key that still counts active again, and cancel the end of its overlap.
+        """Reactivate the issuer's latest valid key and cancel the end of its overlap.
 
-        Only the version 1 revocation commands do this.  Logs that contain them may hold documents that the resumed key signed afterwards.
+        Only version 1 revocations do this.  Logs that contain them may hold documents that the reactivated key signed afterwards.
         """
         key = self._latest(issuer)
         if key is not None and key.overlap_end is not None:

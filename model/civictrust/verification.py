@@ -1,22 +1,19 @@
-"""Verifying documents, with the cluster's ledger or without a network.
+"""Verification of documents, offline from a bundle or against the cluster's ledger.
 
-A verifier looks in a fixed order, stops at the first thing that is wrong, and names it:
+An offline verifier runs four checks in order and names the first that fails:
 
-1. `checkpoint`: the receipt has a checkpoint that the transparency log signed
-2. `inclusion`: a leaf of the log leads to that checkpoint
-3. `hash`: it is this document's leaf
-4. `issuer`: the document's signature is by a key of its issuer that counted at the document's place in the log
+1. `checkpoint`: the transparency log signed the receipt's checkpoint.
+2. `inclusion`: the proof links the leaf to that checkpoint.
+3. `hash`: the leaf is this document's digest.
+4. `issuer`: the signature is by a key of the issuer that was valid at the document's log index.
 
-**What an offline verifier must trust** (`Trust`): the transparency log's public key, the first public key of each issuer, and the public
-key of the cluster's *registrar*.  The last one is for what issuers' keys cannot say.  Later issuers and keys, revocations and places
-decide whether a signature counts, so a thief who has an issuer's key must not be able to make them up.  Every bundle therefore has an
-extract of the ledger, a register, signed by the registrar, whose secret only the nodes have and which signs nothing else.  It is bound to
-the document by the digest.  A register could be anchored in the transparency log instead, but then no document could be verified before the
-log had answered a second time, and its leaves are not in the order of the ledger.
+**Trust.**  The verifier needs the public keys (`Trust`) of the transparency log, of each initial issuer and of the cluster's *registrar*.
+A thief with an issuer's key must not be able to invent later keys, revocations or log indices.  Each bundle therefore has a *register*: a
+ledger extract that names the document's digest and is signed by the registrar.  Only the nodes have the registrar's secret, and it signs
+nothing else.  Anchoring the register in the transparency log instead would need a second round trip, and leaves are not in ledger order.
 
-**What a bundle cannot know** is what happened after it was made: a key that was revoked since is still good in it.  Bundles that are
-verified together help each other: a revocation in any register counts for all of them.  So one bundle from after a revocation exposes all
-older ones that the revocation concerns.  The register with the highest index is not enough, because a restore sets the index back.
+**Staleness.**  A bundle knows nothing of revocations after it was made.  When bundles are verified together, a revocation in any register
+applies to all of them.  Using only the register with the highest index would be wrong, because a restore sets the index back.
 """
 
 from __future__ import annotations
@@ -38,17 +35,17 @@ FORMAT = "civictrust-bundle"
 VERSION = 1
 
 MAX_BUNDLE = 16 << 20
-"""Bytes of the longest bundle that is read."""
+"""Maximum size of a bundle in bytes."""
 
 CONTEXT = b"civictrust-register 1\n"
-"""Stands before what the registrar signs, so that its signature means nothing anywhere else."""
+"""A domain separator that prefixes what the registrar signs, so that the signature is useless elsewhere."""
 
 
 class Verification(msgspec.Struct, frozen=True):
-    """What a verifier found.
+    """The result of verifying one document.
 
-    `failed` is the step that failed (`checkpoint`, `inclusion`, `hash`, `issuer`), `bundle` if there was nothing to verify, or empty.
-    `reason` says it in words.
+    `failed` names the failed check (`checkpoint`, `inclusion`, `hash` or `issuer`).  It is `bundle` for an unreadable bundle, and empty if
+    no check failed.  `reason` explains the verdict.
     """
 
     verdict: DocumentVerdict
@@ -59,7 +56,7 @@ class Verification(msgspec.Struct, frozen=True):
 
 
 class Trust(msgspec.Struct, frozen=True):
-    """The public keys that an offline verifier believes in: 32 bytes each, `issuers` by name."""
+    """The 32-byte public keys that an offline verifier trusts.  `issuers` is indexed by name."""
 
     log: bytes
     registrar: bytes
@@ -67,7 +64,7 @@ class Trust(msgspec.Struct, frozen=True):
 
 
 class _Period(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A key and the log indices between which it counts.  From `suspect` on its documents are suspect."""
+    """A key and the log indices between which it is valid.  Its documents from index `suspect` on are suspect."""
 
     key: str
     public: str
@@ -78,7 +75,7 @@ class _Period(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fi
 
 
 class _Register(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What the registrar says: after the log's entry `index`, an issuer had these keys, and the document stood at `place`."""
+    """The ledger extract that the registrar signs: an issuer's keys as of log entry `index`, and the document's log index `place`."""
 
     issuer: str
     index: int
@@ -102,10 +99,10 @@ class _Bundle(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def make_bundle(signed: Signed, receipt: bytes, ledger: Ledger, keys: KeyRing) -> bytes:
-    """All that somebody without a network needs to verify a document: canonical JSON with a newline at its end.
+    """Return everything needed to verify a document offline, as canonical JSON followed by a newline.
 
     Raises:
-        ValueError: the document has no place in the ledger.
+        ValueError: The document is not in the ledger.
     """
     entry = ledger.entry(signed.digest)
     if entry is None:
@@ -116,7 +113,7 @@ def make_bundle(signed: Signed, receipt: bytes, ledger: Ledger, keys: KeyRing) -
         for key in ledger.timeline(issuer)
     )
     register = _Register(issuer, ledger.index, periods, signed.digest, entry.index)
-    registrar = sign(keys.registrar, _told(register)).hex()
+    registrar = sign(keys.registrar, _signed_bytes(register)).hex()
     return _encode(_Bundle(FORMAT, VERSION, signed.document, signed.signature.hex(), receipt.decode(), register, registrar))
 
 
@@ -124,8 +121,8 @@ def _encode(bundle: _Bundle) -> bytes:
     return rfc8785.dumps(msgspec.to_builtins(bundle)) + b"\n"
 
 
-def _told(register: _Register) -> bytes:
-    """The bytes that the registrar signs."""
+def _signed_bytes(register: _Register) -> bytes:
+    """Return the bytes that the registrar signs."""
     return CONTEXT + rfc8785.dumps(msgspec.to_builtins(register))
 
 
@@ -133,14 +130,14 @@ def _told(register: _Register) -> bytes:
 
 
 def verify_bundle(data: bytes, trust: Trust) -> Verification:
-    """Verify one bundle.  Total: whatever the bytes are, there is an answer."""
+    """Verify one bundle.  Malformed data gives an `INVALID_PROOF` verdict, not an exception."""
     return verify_bundles((data,), trust)[0]
 
 
 def verify_bundles(bundles: Iterable[bytes], trust: Trust) -> tuple[Verification, ...]:
-    """Verify many bundles, in their order; a revocation that one of them knows counts for all.
+    """Verify several bundles and return the results in order.  A revocation in any bundle applies to all.
 
-    Cost: three signatures for each, less where they share a checkpoint.
+    Cost: three signature checks per bundle, or fewer if bundles share a checkpoint.
     """
     parsed = [_parse(data) for data in bundles]
     strictest: dict[str, _Period] = {}
@@ -152,7 +149,7 @@ def verify_bundles(bundles: Iterable[bytes], trust: Trust) -> tuple[Verification
 
 
 def _narrow(period: _Period, other: _Period) -> _Period:
-    """Return `period` with the earlier revocation and the earlier theft of two records of one key."""
+    """Merge two records of one key, keeping the earlier revocation and the earlier theft."""
 
     def earlier(*indices: int | None) -> int | None:
         return min((index for index in indices if index is not None), default=None)
@@ -161,7 +158,7 @@ def _narrow(period: _Period, other: _Period) -> _Period:
 
 
 def _parse(data: bytes) -> _Bundle | Verification:
-    """The bundle, or why it is none.  It has to be exactly as it was written: nobody may change a byte of it unnoticed."""
+    """Parse a bundle, or return a failed `Verification`.  Only canonical bytes are accepted, so no edit goes unnoticed."""
     try:
         if len(data) > MAX_BUNDLE:
             return _unreadable(f"it has {len(data):,} bytes, and a bundle has at most {MAX_BUNDLE:,}")
@@ -179,7 +176,7 @@ def _parse(data: bytes) -> _Bundle | Verification:
         return _unreadable(f"it is no JSON from character {error.pos} on; it may have been cut off")
     except RecursionError:
         return _unreadable("it is nested too deeply")
-    except ValueError as error:  # of msgspec, rfc8785 or a number
+    except ValueError as error:  # from msgspec, rfc8785 or number parsing
         return _unreadable(str(error))
     return bundle
 
@@ -189,13 +186,13 @@ def _unreadable(why: str) -> Verification:
 
 
 def _verify(bundle: _Bundle, trust: Trust, strictest: Mapping[str, _Period]) -> Verification:
-    """The four steps."""
+    """Run the four checks in the module docstring."""
     digest = digest_of(bundle.document)
     verdict, failed, reason = DocumentVerdict.INVALID_PROOF, _failed_proof(bundle.receipt, digest, trust.log), ""
     if failed:
         reason = PROOF_FAILURES[failed]
     else:
-        verdict, reason = _judge_issuer(bundle, digest, trust, strictest)
+        verdict, reason = _check_issuer(bundle, digest, trust, strictest)
         failed = "" if verdict in (DocumentVerdict.VALID, DocumentVerdict.SUSPECT) else "issuer"
     return Verification(verdict, reason, failed, bundle.document.request, digest)
 
@@ -208,19 +205,19 @@ PROOF_FAILURES = {
 
 
 def _failed_proof(receipt: str, digest: str, log: bytes) -> str:
-    """The first of the three steps of a receipt that fails, or nothing."""
+    """Return the name of the first receipt check that fails, or ""."""
     try:
         return verify_receipt(Receipt.decode(receipt.encode()), bytes.fromhex(digest), log) or ""
     except ReceiptError:
         return "checkpoint"
 
 
-def _judge_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping[str, _Period]) -> tuple[DocumentVerdict, str]:
-    """The last step: does the signature count at the document's place?"""
+def _check_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping[str, _Period]) -> tuple[DocumentVerdict, str]:
+    """Check the signature and the key's validity at the document's log index.  Return the verdict and the reason."""
     document, register = bundle.document, bundle.register
     invalid = DocumentVerdict.INVALID_SIGNATURE
     periods = register.keys
-    # An issuer that was registered later is in no configuration.  The registrar vouches for its first key, as for every later key.
+    # An issuer registered after `init` is not in `trust`.  The registrar vouches for its first key, as for every later key.
     registered_later = bool(periods) and periods[0].start > 0
     if document.issuer not in trust.issuers and not registered_later:
         return invalid, f"nothing is known here of an issuer {document.issuer}"
@@ -232,18 +229,18 @@ def _judge_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping
     if not periods or (first is not None and periods[0].public != first.hex()):
         return invalid, f"the keys in the bundle are not those of the {document.issuer} that is known here"
     key = next((period for period in periods if period.key == document.signer), None)
-    if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _bytes(bundle.signature)):
+    if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _decode_hex(bundle.signature)):
         return invalid, f"the signature is not by the key {document.signer} of {document.issuer}"
-    return _stands(_narrow(key, strictest[key.public]), register.place)
+    return _verdict_at(_narrow(key, strictest[key.public]), register.place)
 
 
 def _is_registered(bundle: _Bundle, trust: Trust) -> bool:
-    """True if the registrar signed the bundle's register."""
-    return verify(trust.registrar, _told(bundle.register), _bytes(bundle.registrar))
+    """Return True if the registrar signed the bundle's register."""
+    return verify(trust.registrar, _signed_bytes(bundle.register), _decode_hex(bundle.registrar))
 
 
-def _stands(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
-    """How a document stands whose genuine signature has this place in the log."""
+def _verdict_at(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
+    """Return the verdict and the reason for a correctly signed document at log index `place`."""
     if key.revoked is not None and place > key.revoked:
         return DocumentVerdict.REVOKED, f"the key {key.key} was revoked at log index {key.revoked}, before the document's place {place}"
     if not key.start <= place or (key.end is not None and place >= key.end):
@@ -253,8 +250,8 @@ def _stands(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
     return DocumentVerdict.VALID, f"signed with the key {key.key}, at log index {place}"
 
 
-def _bytes(text: str) -> bytes:
-    """Bytes from hexadecimal as it is written here, in lower case and without spaces; none from anything else."""
+def _decode_hex(text: str) -> bytes:
+    """Decode lower-case hexadecimal without spaces.  Return empty bytes for any other text."""
     try:
         data = bytes.fromhex(text)
     except ValueError:
@@ -262,13 +259,14 @@ def _bytes(text: str) -> bytes:
     return data if data.hex() == text else b""
 
 
-# -- with the ledger at hand ----------------------------------------------------------------------------
+# -- verifying against the ledger -----------------------------------------------------------------------
 
 
 def verify_stored(signed: Signed, ledger: Ledger) -> Verification:
-    """How a document of the content store stands in a ledger.
+    """Verify a stored document against a ledger.
 
-    One without a place in the log is `REVOKED` if its key is; otherwise it is `VALID`, and recovery will issue it or remove it.
+    A correctly signed document without a log entry is `REVOKED` if its key is revoked.  Otherwise it is `VALID`, and recovery will issue or
+    remove it.
     """
     document = signed.document
     key = ledger.key(document.signer)

@@ -1,11 +1,11 @@
-"""The command `civictrust`: a cluster of real processes, and all that its operators do with it.
+"""The `civictrust` command, which runs and operates a cluster of real processes.
 
-One module for each command, imported only when it is asked for.  Results go to standard output, complaints to standard error; with `--json`
-standard output holds one JSON document.  Exit codes: 0 good, 1 something does not hold, 2 nobody could say in time, 3 bad input,
-130 interrupted.  Whatever is wrong with what somebody gave is a `BadInputError` or another error that is listed in `errors.py`, and is
-answered with its sentence.
+Each subcommand has its own module, which is imported on demand.  Results go to standard output and errors to standard error.  With
+`--json`, standard output is one JSON document.  The errors listed in `errors.py` are printed without a traceback.
 
-`installation.py` says what the folders of a cluster hold, `cluster.py` asks its processes.
+Exit codes: 0 success, 1 a check failed, 2 no answer in time, 3 bad input, 130 interrupted.
+
+`installation.py` defines a cluster's files, and `cluster.py` sends requests to its processes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ __all__ = ["main"]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
+    """Run one subcommand and return its exit code."""
     try:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
@@ -34,10 +34,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         code = int(command.run(options))
         sys.stdout.flush()
     except KeyboardInterrupt:
-        print("interrupted", file=sys.stderr)  # noqa: T201  # a command line's last word
+        print("interrupted", file=sys.stderr)  # noqa: T201  # command-line output
         return INTERRUPTED
     except Exception as error:
-        from .errors import UnhealthyError, sentence_of, unknown  # noqa: PLC0415  # knows the errors of all parts
+        from .errors import UnhealthyError, sentence_of, unknown  # noqa: PLC0415  # imported late to keep start-up fast
         from .output import escape  # noqa: PLC0415
 
         sentence = sentence_of(error)

@@ -1,4 +1,4 @@
-"""`python -m killpoint.model.civictrust.command` is `civictrust`, whatever the path to the latter is."""
+"""Entry point for `python -m killpoint.model.civictrust.command`, which works when `civictrust` is not on PATH."""
 
 import sys
 

@@ -1,6 +1,6 @@
-"""`civictrust address`: where processes listen, in all configuration below the cluster's folder.
+"""`civictrust address`: show or change the listening addresses in all of a cluster's configuration files.
 
-A name that is new makes a new node's folder.  Running processes keep what they began with: start each anew, one after the other.
+An unknown name creates a folder for a new node.  Running processes keep their old addresses until they are restarted.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Kind = TypeVar("Kind", Cluster, Node)
 
 
 def run(options: Namespace) -> int:
-    """Show or change them."""
+    """Apply any address changes, then print all addresses."""
     cluster = read(options.cluster / CLUSTER, Cluster)
     changes = dict(_parse(change) for change in options.changes)
     if changes:
@@ -35,8 +35,8 @@ def run(options: Namespace) -> int:
             assert pattern is not None
             found[name] = msgspec.structs.replace(pattern, name=name)
         for name, node in found.items():
-            write(options.cluster / name / NODE, _moved(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes))
-        cluster = _moved(cluster, changes)
+            write(options.cluster / name / NODE, _with_addresses(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes))
+        cluster = _with_addresses(cluster, changes)
         write(options.cluster / CLUSTER, cluster)
     addresses = {**cluster.nodes, LOG: cluster.log}
     text = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
@@ -51,7 +51,7 @@ def _refuse_shared(addresses: Mapping[str, str]) -> None:
             raise BadInputError(f"nothing was changed: {owners[address]} and {name} would both listen at {address}; choose another port")
 
 
-def _moved(file: Kind, changes: Mapping[str, str]) -> Kind:
+def _with_addresses(file: Kind, changes: Mapping[str, str]) -> Kind:
     nodes = {name: address for name, address in changes.items() if name != LOG}
     return msgspec.structs.replace(file, nodes={**file.nodes, **nodes}, log=changes.get(LOG, file.log))
 

@@ -1,4 +1,4 @@
-"""What `civictrust` accepts.  Imports nothing of ours, so that `civictrust --help` answers at once."""
+"""The argument parser of `civictrust`.  It imports only the standard library, so that `--help` is fast."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _PROCESS = "a process's folder, or its name in the cluster's folder: n1, n2, log
 
 
 class _Parser(argparse.ArgumentParser):
-    """Exits with 3 where argparse would exit with 2, which here means that nobody knows."""
+    """A parser that exits with 3 on a usage error, because exit code 2 means no answer in time."""
 
     def error(self, message: str) -> NoReturn:
         message = message if message.isprintable() else ascii(message)
@@ -27,19 +27,19 @@ class _Parser(argparse.ArgumentParser):
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    """The options; `module` names the module of this package that carries the command out.
+    """Parse the arguments.  The result's `module` names the module that implements the subcommand.
 
     Raises:
-        SystemExit: help was shown (0), or the usage is wrong (3).
+        SystemExit: Help was shown (0), or the usage is wrong (3).
     """
     parser = _Parser(prog="civictrust", description="Operate a cluster that issues signed documents.", epilog=_CODES)
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
 
     def add(name: str, does: str, module: str = "", *, asks: bool = True) -> argparse.ArgumentParser:
-        """A command; `asks` if it talks to a cluster's processes."""
+        """Add a subcommand.  `asks` adds the options for talking to a cluster."""
         command: argparse.ArgumentParser = commands.add_parser(name, help=does, description=f"{does[0].upper()}{does[1:]}.", epilog=_CODES)
         command.set_defaults(module=module or name.replace("-", "_"))
-        _common(command, asks=asks)
+        _add_common_options(command, asks=asks)
         return command
 
     _init(add("init", "make a cluster's folders, keys and configuration", asks=False))
@@ -70,8 +70,8 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     return options
 
 
-def _common(command: argparse.ArgumentParser, *, asks: bool, again: bool = False) -> None:
-    """What all commands have.  `again` if they are options of an action, whose absence says nothing."""
+def _add_common_options(command: argparse.ArgumentParser, *, asks: bool, again: bool = False) -> None:
+    """Add the shared options.  `again` omits their defaults, for a nested action that repeats its parent's options."""
     silent = argparse.SUPPRESS
     command.add_argument("--json", action="store_true", default=silent if again else False, help="one JSON document on standard output")
     if asks:
@@ -109,7 +109,7 @@ def _serve(command: argparse.ArgumentParser) -> None:
 
 
 def _issue(command: argparse.ArgumentParser) -> None:
-    _operator(command)
+    _add_key_option(command)
     command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="what the document says, as a JSON object")
     command.add_argument("--issuer", type=_text, metavar="NAME", help="whose document it is")
     command.add_argument("--subject", type=_text, metavar="TEXT", help="what it says, as a line of text")
@@ -133,7 +133,7 @@ def _verify(command: argparse.ArgumentParser) -> None:
 
 
 def _recover(command: argparse.ArgumentParser) -> None:
-    _operator(command)
+    _add_key_option(command)
     command.add_argument("--check-partial", action="store_true", help="look for partial issuances, which is all that there is to recover")
     command.add_argument(
         "--policy",
@@ -144,7 +144,7 @@ def _recover(command: argparse.ArgumentParser) -> None:
 
 
 def _checkpoint(command: argparse.ArgumentParser) -> None:
-    _operator(command)
+    _add_key_option(command)
     command.add_argument("file", type=Path, metavar="FILE", help="where to")
 
 
@@ -155,13 +155,13 @@ def _restore(command: argparse.ArgumentParser) -> None:
 def _keys(command: argparse.ArgumentParser) -> None:
     actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_Parser)
     shared = _Parser(add_help=False)
-    # Options may stand behind the action, too; without a default there, it does not undo what stands before it.
-    _common(shared, asks=True, again=True)
+    # Options may also follow the action.  They have no default there, so they do not override options given before it.
+    _add_common_options(shared, asks=True, again=True)
     actions.add_parser("list", help="every key: whose it is, where it begins and ends in the log", parents=[shared], epilog=_CODES)
     register = actions.add_parser("register", help="a key for an issuer that has none", parents=[shared], epilog=_CODES)
     rotate = actions.add_parser("rotate", help="a new key in place of the present one", parents=[shared], epilog=_CODES)
     for new in (register, rotate):
-        _operator(new)
+        _add_key_option(new)
         new.add_argument("issuer", type=_text, metavar="ISSUER", help="whose key it will be")
         new.add_argument("--id", type=_text, metavar="NAME", help="the key's name; with it a repeat makes no second key")
     rotate.add_argument(
@@ -172,7 +172,7 @@ def _keys(command: argparse.ArgumentParser) -> None:
         help="how long the old key still verifies: 24h (default), 3d; 0 ends it now",
     )
     revoke = actions.add_parser("revoke", help="accept nothing any more that a key signs", parents=[shared], epilog=_CODES)
-    _operator(revoke)
+    _add_key_option(revoke)
     revoke.add_argument("name", metavar="KEY", help="which key")
     revoke.add_argument(
         "--since",
@@ -184,21 +184,21 @@ def _keys(command: argparse.ArgumentParser) -> None:
 def _members(command: argparse.ArgumentParser) -> None:
     actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_Parser)
     shared = _Parser(add_help=False)
-    _common(shared, asks=True, again=True)
+    _add_common_options(shared, asks=True, again=True)
     actions.add_parser("list", help="the nodes that decide now", parents=[shared], epilog=_CODES)
     for name, does in (("add", "let a node take part"), ("remove", "go on without a node")):
         action = actions.add_parser(name, help=does, parents=[shared], epilog=_CODES)
-        _operator(action)
+        _add_key_option(action)
         action.add_argument("node", metavar="NODE", help="which one")
 
 
 def _reissue(command: argparse.ArgumentParser) -> None:
-    _operator(command)
+    _add_key_option(command)
     command.add_argument("digests", nargs="*", type=_text, metavar="DIGEST", help="which documents (see `civictrust documents`)")
     command.add_argument("--signed-by", type=_text, metavar="KEY", help="all suspect documents of this key")
 
 
-def _operator(command: argparse.ArgumentParser) -> None:
+def _add_key_option(command: argparse.ArgumentParser) -> None:
     command.add_argument("--key", type=Path, metavar="FILE", help="the operator's key (default operator.key in the cluster's folder)")
 
 
@@ -210,7 +210,7 @@ def _text(text: str) -> str:
     return text
 
 
-def _whole(text: str) -> int:
+def _integer(text: str) -> int:
     try:
         return int(text)
     except ValueError:
@@ -218,19 +218,19 @@ def _whole(text: str) -> int:
 
 
 def _nodes(text: str) -> int:
-    if 1 <= _whole(text) <= 9:
+    if 1 <= _integer(text) <= 9:
         return int(text)
     raise argparse.ArgumentTypeError(f"{text} nodes: 1 to 9 make sense")
 
 
 def _megabytes(text: str) -> int:
-    if _whole(text) > 0:
+    if _integer(text) > 0:
         return int(text)
     raise argparse.ArgumentTypeError(f"{text} is no positive number of megabytes")
 
 
 def _port(text: str) -> int:
-    if 0 <= _whole(text) < 65536 - 10:
+    if 0 <= _integer(text) < 65536 - 10:
         return int(text)
     raise argparse.ArgumentTypeError(f"{text} is no port with room for ten behind it")
 

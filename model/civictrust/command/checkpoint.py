@@ -1,4 +1,4 @@
-"""`civictrust checkpoint`: the state and all documents in one file, from which `civictrust restore` makes a cluster again."""
+"""`civictrust checkpoint`: write the state and all documents to one file for `civictrust restore`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .output import show
 
 
 def run(options: Namespace) -> int:
-    """Write one."""
+    """Write a checkpoint file."""
     client = Client(options)
     kind, data = client.ask(("snapshot",), client.signer(), attempt=options.timeout)
     if kind != "snapshot" or not isinstance(data, bytes):
@@ -25,7 +25,7 @@ def run(options: Namespace) -> int:
     issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
     ledger = Ledger.load(issuers, Snapshot.decode(data).data)
     checkpoint = Checkpoint.of(ledger, data, now())
-    # The file appears when all of it is there: a document that nobody has leaves none.
+    # The write is atomic, so a missing document leaves no partial file.
     write_whole(options.file, checkpoint_parts(checkpoint, _documents(client, ledger)))
     facts = {"file": str(options.file), "index": checkpoint.index, "state_hash": checkpoint.state_hash, "documents": len(ledger.entries)}
     show(
@@ -37,7 +37,7 @@ def run(options: Namespace) -> int:
 
 
 def _documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
-    """Every document of the log, from whichever node has it."""
+    """Yield every document in the ledger, from any node that has it."""
     digests = list(dict.fromkeys(entry.digest for entry in ledger.entries))
     for digest, content in zip(digests, client.read_contents(digests), strict=True):
         if content is None:

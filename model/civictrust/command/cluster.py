@@ -1,6 +1,6 @@
-"""Asks the processes of a cluster: whoever leads for what changes something, all of them for how they are.
+"""The command line's client for a cluster.  It sends a request to the leader, to one process or to all of them.
 
-Requests have names and take effect once, so they are repeated at other nodes until one answers for the cluster.
+Requests are idempotent, so the client retries them on other nodes until one gives a final answer.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from .output import rows_of
 __all__ = ["Asked", "Client"]
 
 ATTEMPT = 3.0
-"""Seconds that one node gets to answer."""
+"""Seconds to wait for one node's reply."""
 
 LOCAL = 1.0
-"""Seconds that a process gets to say how it is."""
+"""Seconds to wait for a connection or a status reply."""
 
 PAUSE = 0.05
 """Seconds between two attempts."""
 
 BATCH = 64
-"""Documents that are asked for together."""
+"""Maximum number of documents fetched per request."""
 
 Asked = Mapping[str, Value | Exception]
-"""What each process answered, or why it did not."""
+"""Each process's reply or error, by name."""
 
 
 class Client:
-    """Who asks, and whom."""
+    """A client for the cluster that the command-line options select."""
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
@@ -44,7 +44,7 @@ class Client:
         self._timeout = options.timeout
 
     def signer(self) -> Signer:
-        """The operator, whose key signs what is asked."""
+        """Load the operator's key, which signs requests."""
         operator = read(self._options.key or self._options.cluster / OPERATOR, Operator)
         return Signer(operator.name, bytes.fromhex(operator.secret))
 
@@ -53,30 +53,30 @@ class Client:
         return Connection(parse_address(address), self.cluster.name, signer, timeout=timeout, name=name)
 
     def ask(self, body: Value, signer: Signer | None = None, *, attempt: float = ATTEMPT) -> tuple[Value, ...]:
-        """The cluster's answer; one node gets `attempt` seconds.
+        """Send a request to the leader and return its reply.  Wait up to `attempt` seconds for each node.
 
         Raises:
-            NobodyKnowsError: there was none in time.
-            RefusedError: the request is not allowed.
+            NobodyKnowsError: No final reply arrived before the timeout.
+            RefusedError: The request is not authorized.
         """
         until = monotonic() + self._timeout
         names = [*self.cluster.nodes]
-        turn, told = 0, {}
+        turn, failures = 0, {}
         while (left := until - monotonic()) > 0:
             name = names[turn % len(names)]
             try:
                 with self._connection(name, signer, min(LOCAL, left)) as connection:
                     reply = connection.ask(body, timeout=min(attempt, left))
             except (UnreachableError, NoAnswerError) as error:
-                if name in told and monotonic() >= until:
-                    break  # This attempt was cut short, which tells less than what the node said before.
+                if name in failures and monotonic() >= until:
+                    break  # The timeout cut this attempt short, so keep the node's earlier, more useful error.
                 reply = ("unreachable", str(error))
             match reply:
                 case ("redirect", str(leader)) if leader in names and leader != name:
                     turn = names.index(leader)
                     continue
                 case ("redirect" | "retry" | "unreachable" | "refused" | "PARTITION_MINORITY" as why, *more):
-                    told[name] = str(more[0]) if more and more[0] else _EXCUSES.get(why, why)
+                    failures[name] = str(more[0]) if more and more[0] else _DEFAULT_REASONS.get(why, why)
                 case tuple():
                     return reply
                 case _:
@@ -84,14 +84,14 @@ class Client:
             turn += 1
             if not turn % len(names):
                 sleep(PAUSE)
-        excuses = "; ".join(f"{name}: {why}" for name, why in told.items())
-        raise NobodyKnowsError(f"no node answered for the cluster within {self._timeout:g} s ({excuses}); see civictrust status")
+        details = "; ".join(f"{name}: {why}" for name, why in failures.items())
+        raise NobodyKnowsError(f"no node answered for the cluster within {self._timeout:g} s ({details}); see civictrust status")
 
     def ask_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
-        """Return the rows of the cluster's answer, with names for their fields.
+        """Send a request and return the rows of the reply as dictionaries with the keys `fields`.
 
         Raises:
-            NobodyKnowsError: There was no answer in time, or the leader does not know the request.
+            NobodyKnowsError: No reply arrived in time, or the leader does not support the request.
         """
         answer = self.ask(body)
         if answer[:1] == ("rejected",):
@@ -99,14 +99,14 @@ class Client:
         return rows_of(answer, fields)
 
     def ask_each(self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL) -> Asked:
-        """What every node answers for itself, and the log if it is asked too."""
+        """Send a request to every node in parallel, and to the transparency log if `log`.  Return the replies and errors."""
         names = [*self.cluster.nodes, *([LOG] if log else [])]
 
         with ThreadPoolExecutor(len(names)) as threads:
             return dict(zip(names, threads.map(lambda name: self.ask_one(name, body, signer=signer, timeout=timeout), names), strict=True))
 
     def ask_one(self, name: str, body: Value, *, signer: Signer | None = None, timeout: float = ATTEMPT) -> Value | Exception:
-        """What one process answers, or why it does not."""
+        """Send a request to one process.  Return its reply, or the error if it does not answer."""
         try:
             with self._connection(name, signer, LOCAL) as connection:
                 return connection.ask(body, timeout=timeout)
@@ -131,7 +131,7 @@ class Client:
             yield from map(found.get, wanted)
 
     def attempts(self) -> Iterator[None]:
-        """Again and again, until the time is up."""
+        """Yield once per attempt, with a short pause in between, until the timeout expires."""
         until = monotonic() + self._timeout
         while True:
             yield
@@ -140,4 +140,4 @@ class Client:
             sleep(PAUSE)
 
 
-_EXCUSES = {"redirect": "knows no leader", "retry": "could not say what became of it", "PARTITION_MINORITY": "is cut off from the majority"}
+_DEFAULT_REASONS = {"redirect": "knows no leader", "retry": "could not say what became of it", "PARTITION_MINORITY": "is cut off from the majority"}

@@ -1,4 +1,4 @@
-"""`civictrust documents`: what was issued, when and with which key, and its verdict."""
+"""`civictrust documents`: list the issued documents with their key, time, subject and verdict."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ SUBJECT_WIDTH = 60
 
 
 def documents_of(client: Client, key: str) -> list[dict[str, Value]]:
-    """The documents that a key signed, or all.
+    """Return the documents that `key` signed, or all documents if `key` is empty.
 
     Raises:
-        BadInputError: there is no such key.
+        BadInputError: The key does not exist.
     """
     documents = client.ask_rows(("documents", key), FIELDS)
     if not documents:
@@ -53,8 +53,8 @@ def run(options: Namespace) -> int:
         time = document["time"]
         document["time"] = written(time) if isinstance(time, int | float) and time else None
         document["issuer"] = stored and stored.issuer
-        document["subject"] = stored.subject if stored is not None and options.json else None  # A table need not hold them all.
-        # The verdict is last, so that no subject can pass for it.
+        document["subject"] = stored.subject if stored is not None and options.json else None  # the table needs only shortened subjects
+        # The verdict comes last, so that a crafted subject cannot be mistaken for it.
         rows.append([*(document[field] for field in FIELDS[:4]), document["time"] or "-", subject, document["verdict"]])
     lines = table(("REQUEST", "KEY", "DIGEST", "INDEX", "TIME", "SUBJECT", "VERDICT"), rows).split("\n") if rows else ["there are none"]
     unavailable = sum(document["issuer"] is None for document in documents)

@@ -1,4 +1,4 @@
-"""Which errors are answered with their sentence, and which of them mean that nobody knows."""
+"""The errors that `civictrust` prints without a traceback."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ __all__ = ["BadInputError", "NobodyKnowsError", "UnhealthyError", "sentence_of",
 
 
 class BadInputError(ValueError):
-    """Something is wrong with what the user gave: says what, where, and what to do."""
+    """The user's input is invalid.  The exit code is 3."""
 
 
 class NobodyKnowsError(Exception):
-    """Nobody could say in time what is so, or what became of a request."""
+    """No answer came in time, so the state or the outcome is unknown.  The exit code is 2."""
 
 
 class UnhealthyError(Exception):
-    """A process is not in the state that the command was to bring it to.  The exit code is 1."""
+    """A process did not reach the requested state.  The exit code is 1."""
 
 
 def unknown(error: BaseException) -> bool:
-    """True if it is not the input's fault."""
+    """Return True if the error means that the outcome is unknown."""
     return isinstance(_leaf(error), NobodyKnowsError)
 
 
 def sentence_of(error: BaseException) -> str | None:
-    """What to tell the user, or None if the error is a defect of ours, whose traceback is worth having."""
+    """Return the message for an expected error, or None for a bug that should show its traceback."""
     from ....real.service.client import RefusedError  # noqa: PLC0415  # commands that need no network do not load it
     from ....real.service.lifecycle import ServiceError  # noqa: PLC0415
     from ...wal import WalCorruptionError  # noqa: PLC0415
@@ -39,7 +39,7 @@ def sentence_of(error: BaseException) -> str | None:
 
 
 def _leaf(error: BaseException) -> BaseException:
-    """The one error in a group of one."""
+    """Unwrap exception groups that hold a single error."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error

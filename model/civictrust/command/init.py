@@ -1,4 +1,4 @@
-"""`civictrust init`: a cluster's folders, keys and configuration."""
+"""`civictrust init`: create a cluster's folders, keys and configuration."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from .output import show
 OPERATOR_NAME = "operator"
 
 SNAPSHOT_EVERY = 10_000
-"""Log entries after which a node replaces them by its state, which is what lets it start quickly."""
+"""The number of log entries between snapshots.  Snapshots keep restarts fast."""
 
 FREE = range(10_240, 32_768)
-"""Where free ports are looked for.  Above, systems take ports for outgoing connections, maybe that of a process that is down."""
+"""The range searched for free ports.  Higher ports are ephemeral, so an outgoing connection could take one while its process is down."""
 
 
 def run(options: Namespace) -> int:
-    """Make them."""
+    """Create the cluster's files and print its addresses."""
     folder = options.folder
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise BadInputError(f"there is something in {folder} already: a new cluster needs a folder of its own")
@@ -44,7 +44,7 @@ def run(options: Namespace) -> int:
             log=addresses[LOG],
             log_key=log_key,
             secret=secret.hex(),
-            # The log has no use for the issuers' keys, nor the nodes for the log's.
+            # The transparency log gets only its own key, and the nodes get only the issuers' keys.
             seal="" if name == LOG else seal.hex(),
             log_secret=log_secret.hex() if name == LOG else "",
             issuers=options.issuers,
@@ -56,15 +56,15 @@ def run(options: Namespace) -> int:
     public = {issuer: key.hex() for issuer, key in keys.public.items()}
     registrar = keys.registrar_public.hex()
     write(folder / CLUSTER, Cluster(cluster.hex()[:16], nodes, addresses[LOG], log_key, registrar, public))
-    told = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
+    listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
     show(
-        options, {"folder": str(folder), "addresses": addresses}, f"{told}\nnext: civictrust serve {folder / LOG}, and so for each of these"
+        options, {"folder": str(folder), "addresses": addresses}, f"{listing}\nnext: civictrust serve {folder / LOG}, and so for each of these"
     )
     return 0
 
 
 def _ports(options: Namespace) -> list[int]:
-    """The log's port and the nodes'."""
+    """Return the transparency log's port, followed by one port per node."""
     count = options.nodes + 1
     if options.port:
         return [*range(options.port, options.port + count)]

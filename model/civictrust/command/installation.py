@@ -1,15 +1,15 @@
-"""What the folders of a cluster hold: who its processes are, where they listen, and what each of them must keep secret.
+"""The configuration files of a cluster.
 
 ::
 
-    DIR/cluster.json     what clients know: addresses and public keys
-    DIR/operator.key     the secret of the operator who made the cluster; keep it away from the nodes
+    DIR/cluster.json     addresses and public keys, for clients
+    DIR/operator.key     the operator's secret key, which must be kept away from the nodes
     DIR/revocations.json the revocations that were made from this folder
-    DIR/n1/node.json     what a process must know, secrets included; the folder can be moved to another machine
-    DIR/n1/data/         its disk
+    DIR/n1/node.json     one process's configuration and secrets (the folder can be moved to another machine)
+    DIR/n1/data/         that process's data
 
-Each file is a JSON object with a `format`, which says its version, and a `checksum` over the rest.  One wrong bit in an address or a key
-could make a node decide differently from all others, so a file that does not agree with its checksum is not used at all.
+Each file is a JSON object with a versioned `format` and a `checksum` of the other fields.  A file with a wrong checksum is refused, because
+one flipped bit in an address or key could make a node diverge.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ __all__ = [
 CLUSTER, NODE, OPERATOR, REVOCATIONS = "cluster.json", "node.json", "operator.key", "revocations.json"
 
 DATA, LOCK = "data", "lock"
-"""In a process's folder: its disk, and the file that the running process holds."""
+"""The names of the data directory and the lock file in a process's folder."""
 
 LOG = "log"
 """The name of the transparency log's process."""
@@ -57,9 +57,9 @@ LONGEST = 1 << 20
 
 
 class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
-    """What clients know: addresses, and the public keys that whoever verifies a document must believe in.
+    """The contents of `cluster.json`: addresses, and the public keys that verifiers trust.
 
-    `issuers` are the keys with which the cluster began; later ones are introduced by the registrar.
+    `issuers` holds only the initial keys.  The registrar vouches for later ones.
     """
 
     name: str
@@ -71,11 +71,17 @@ class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
 
 
 class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
-    """What a process must know.
+    """The contents of a process's `node.json`.
 
-    `name` is a node's, or `log`; `founders` are the nodes with which the cluster began, whoever else has joined since; `listen` is the
-    process's own address, `nodes` and `log` are those where all find each other; `secret` proves
-    members to each other, `seal` protects the issuers' keys in the log, and `log_secret`, which only the log has, signs its checkpoints.
+    Attributes:
+        name: The node's name, or `log` for the transparency log.
+        founders: The cluster's initial members.  Membership changes do not update this.
+        listen: The address on which this process listens.
+        nodes: The address at which each node is reached.
+        log: The address at which the transparency log is reached.
+        secret: The shared secret with which members authenticate each other.
+        seal: The passphrase that derives and encrypts the issuers' keys.
+        log_secret: The key that signs checkpoints.  Only the transparency log has it.
     """
 
     name: str
@@ -101,7 +107,7 @@ class Operator(msgspec.Struct, frozen=True, tag="operator", tag_field="kind"):
 
 
 class Revocation(msgspec.Struct, frozen=True):
-    """An acknowledged revocation: the key's name, its public half in hexadecimal, and the time of the theft in seconds since 1970."""
+    """An acknowledged revocation: the key's name, its hexadecimal public key and the Unix time of the theft."""
 
     key: str
     public: str
@@ -118,7 +124,7 @@ Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations)
 
 
 def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
-    """Write one of the files, for its owner's eyes only unless it is the clients'."""
+    """Write a configuration file atomically.  Only the owner can read files that contain secrets."""
     fields = msgspec.to_builtins(content)
     whole = {"format": f"civictrust.{fields.pop('kind')}/{VERSION}", **fields}
     whole["checksum"] = _checksum(whole)
@@ -130,10 +136,10 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
 
 
 def read(path: Path, kind: type[Kind]) -> Kind:
-    """Read one of the files.
+    """Read a configuration file of the given kind.
 
     Raises:
-        BadInputError: it is not there, damaged, of another kind or of a newer version.
+        BadInputError: The file is missing, damaged, of another kind or of a newer version.
     """
     what = str(kind.__struct_config__.tag)
     try:
@@ -168,10 +174,10 @@ def _checksum(whole: Mapping[str, object]) -> str:
 
 
 def parse_address(text: str) -> Address:
-    """`HOST:PORT`, `[HOST]:PORT` for one with colons.
+    """Parse `HOST:PORT`, or `[HOST]:PORT` for an IPv6 address.
 
     Raises:
-        BadInputError: it is none.
+        BadInputError: `text` has neither form.
     """
     host, _, port = text.rpartition(":")
     if not host or not port.isdecimal() or not 0 < int(port) < 65536:

@@ -1,4 +1,4 @@
-"""`civictrust issue`: have a document issued."""
+"""`civictrust issue`: issue a document."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .output import escape, show
 
 
 def run(options: Namespace) -> int:
-    """Issue it."""
+    """Issue one document and print its log index."""
     if not options.issuer or options.subject == "" or bool(options.subject) == bool(options.file):
         raise BadInputError("a document needs an issuer and either a subject or a file: --issuer registry --subject 'lot 7 belongs to Ada'")
     subject = options.subject or _read(options.file)
@@ -44,7 +44,7 @@ def run(options: Namespace) -> int:
 
 
 def _read(path: Path) -> str:
-    """The canonical text of a file."""
+    """Read a JSON file and return its canonical text."""
     with path.open("rb") as file:
         data = file.read(MAX_TEXT + 1)
         size = os.fstat(file.fileno()).st_size

@@ -1,6 +1,6 @@
 """`civictrust keys`: list, register, rotate and revoke issuers' keys.
 
-A new secret is made here and sent to the leader, which seals it for the nodes: neither the log nor any file shows it.
+A new secret is generated here and sent to the leader, which seals it.  It is never stored unencrypted.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Row = dict[str, Value]
 
 
 def run(options: Namespace) -> int:
-    """Do what the action says."""
+    """Run the selected action."""
     client = Client(options)
     match options.action:
         case "list":
@@ -47,7 +47,7 @@ def _read_keys(client: Client) -> list[Row]:
 
 
 def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
-    """Send a change and return its log index.  `if_unknown` is the advice for the case that no answer comes."""
+    """Send a key change and return its log index.  `if_unknown` is the advice to show if no answer comes."""
     try:
         reply = client.ask(request, client.signer())
     except NobodyKnowsError as error:
@@ -154,7 +154,7 @@ def _count_suspect(client: Client, key: str) -> int:
 
 
 def _record(options: Namespace, revocation: Revocation) -> list[str]:
-    """Record a revocation.  Return a warning if that fails, since the revocation holds all the same."""
+    """Record a revocation in `revocations.json`.  If that fails, return a warning, since the revocation itself succeeded."""
     try:
         record_revocation(options.cluster, revocation)
     except (BadInputError, OSError) as error:

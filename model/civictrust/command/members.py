@@ -1,4 +1,4 @@
-"""`civictrust members`: which nodes decide, one change at a time."""
+"""`civictrust members`: list or change the voting members, one at a time."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .output import show
 
 
 def run(options: Namespace) -> int:
-    """List, add or remove."""
+    """List the members, or add or remove one."""
     client = Client(options)
     if options.action == "list":
         for _ in client.attempts():

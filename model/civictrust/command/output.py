@@ -1,4 +1,4 @@
-"""How results are shown: lines and tables for people, or one JSON document."""
+"""Output of results as escaped text, as tables or as JSON."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def show(options: Namespace, document: Mapping[str, object], text: str | Sequenc
     Pass a list of lines if the text contains a name.  A line end inside the name then cannot start a line of its own.
     """
     if options.json:
-        # Bytes are keys, digests and signatures, which people know in hexadecimal.
+        # Print bytes (keys, digests and signatures) in hexadecimal.
         print(json.dumps(document, indent=2, default=lambda value: value.hex()))  # noqa: T201  # a result
     else:
         print("\n".join(map(escape, text.split("\n") if isinstance(text, str) else text)))  # noqa: T201
@@ -43,6 +43,6 @@ def table(heads: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
 
 
 def rows_of(answer: Value, fields: Sequence[str]) -> list[dict[str, Value]]:
-    """The rows of a node's answer, with names for their fields."""
+    """Convert the rows of a node's reply to dictionaries with the keys `fields`."""
     rows = answer if isinstance(answer, tuple) else ()
     return [dict(zip(fields, row, strict=False)) for row in rows if isinstance(row, tuple)]

@@ -1,6 +1,6 @@
-"""`civictrust recover`: bring partial issuances to an end, on every node that answers.
+"""`civictrust recover`: resolve partial issuances on every node that answers.
 
-Nodes do so by themselves, a moment after they start and again and again.  This command does it now and says what there was.
+Nodes also do this periodically by themselves.  This command runs recovery at once and reports the counts.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ COUNTS = ("completed", "rolled_back", "aborted", "left")
 
 
 def run(options: Namespace) -> int:
-    """Recover all of them."""
+    """Run recovery on every node and print the counts."""
     client = Client(options)
     nodes: dict[str, object] = {}
     rows = []
@@ -30,10 +30,10 @@ def run(options: Namespace) -> int:
                 nodes[name] = {"unknown": str(why)}
                 rows.append([name, f"unknown: {why}", *[""] * (len(COUNTS) - 1)])
                 whole = False
-    told = (
+    summary = (
         "no partial issuance is left"
         if whole
         else "some nodes did not answer, or have partial issuances left: repeat this when all nodes serve"
     )
-    show(options, {"whole": whole, "nodes": nodes}, f"{table(('NODE', 'COMPLETED', 'ROLLED BACK', 'ABORTED', 'LEFT'), rows)}\n{told}")
+    show(options, {"whole": whole, "nodes": nodes}, f"{table(('NODE', 'COMPLETED', 'ROLLED BACK', 'ABORTED', 'LEFT'), rows)}\n{summary}")
     return GOOD if whole else UNKNOWN

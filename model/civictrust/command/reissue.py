@@ -1,4 +1,4 @@
-"""`civictrust reissue`: give suspect documents their successors, which there is one of for each, however often it is asked for."""
+"""`civictrust reissue`: issue successors for suspect documents.  Repeating the command creates no duplicates."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .output import show
 
 
 def run(options: Namespace) -> int:
-    """Re-issue those that were named, or all suspect ones of a key."""
+    """Reissue the named documents, or all suspect documents of a key."""
     if bool(options.digests) == bool(options.signed_by):
         raise BadInputError("say which documents: their digests, or --signed-by KEY for all suspect ones of a key")
     client = Client(options)

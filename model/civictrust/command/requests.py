@@ -1,4 +1,4 @@
-"""Who may ask what of a node, and how nodes write Raft's messages."""
+"""Access rules for client requests, and the wire encoding of Raft messages."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ READS = frozenset(
 )
 
 PRIVILEGED = frozenset({"add-member", "issue", "recover", "register", "reissue", "remove-member", "revoke", "rotate", "snapshot", "submit"})
-"""What changes something, and the snapshot, which holds everything."""
+"""The requests that need an operator's signature: all changes, and `snapshot`, which exposes the whole state."""
 
 
 class Rules:
-    """What clients may ask: reads anybody, changes an operator, and nobody what nodes say to each other."""
+    """The access rules.  Any client may read, only operators may make changes, and no client may send node-to-node requests."""
 
     def permission(self, body: Value) -> Permission:
-        """Who may ask this."""
+        """Return the permission that a client needs for this request."""
         match body:
             case (str(name), *_) if name in READS:
                 return Permission.ANYBODY
@@ -49,17 +49,17 @@ class Rules:
 
 
 class Dialect:
-    """Raft's messages, the only structs that nodes send."""
+    """The codec for Raft messages, which are the only structs that nodes send."""
 
     def knows(self, body: Value) -> bool:
-        """True for a message of Raft's."""
+        """Return True if `body` is a Raft message."""
         return isinstance(body, RaftMessage)
 
     def encode(self, body: Value) -> bytes:
-        """Its bytes."""
+        """Encode a Raft message."""
         assert isinstance(body, RaftMessage)
         return encode_message(body)
 
     def decode(self, data: bytes) -> Value:
-        """The message of these bytes; ValueError if they are none."""
+        """Decode a Raft message.  Raise ValueError if `data` is not one."""
         return decode_message(data)

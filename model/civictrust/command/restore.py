@@ -1,9 +1,9 @@
-"""`civictrust restore`: begin a cluster anew from a checkpoint, on disks that are empty.
+"""`civictrust restore`: rebuild a cluster from a checkpoint on empty disks.
 
-Three of the four checks after a restore are made here, before any process has started: the state is the checkpoint's, every document
-verifies, every revocation is there.  The fourth is that a new document is issued and anchored, which takes the running cluster.
+Before it writes anything, the command checks that the state matches the checkpoint, that every document verifies and that no revocation is
+missing.  The operator must then check that the running cluster issues and anchors a new document.
 
-Everything after the checkpoint is lost, including revocations.  The command says so, and lists those in the operator's record.
+Everything after the checkpoint is lost, including revocations.  The command warns about this and lists the recorded revocations to repeat.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ LOST = "later documents, rotations and revocations are lost: a key that was revo
 
 
 def run(options: Namespace) -> int:
-    """Restore all nodes whose folders are here."""
+    """Restore every node whose folder is in the cluster's folder."""
     folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}")) if path.parent.name != LOG]
     if not folders:
         raise BadInputError(
@@ -58,7 +58,7 @@ def run(options: Namespace) -> int:
             if not problem and not standing.problem:
                 for folder, node in zip(folders, nodes, strict=True):
                     _, documents = read_checkpoint(file)
-                    trio.run(_fill, folder, msgspec.structs.replace(snapshot, members=tuple(node.nodes)), documents)
+                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=tuple(node.nodes)), documents)
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
@@ -90,8 +90,8 @@ def run(options: Namespace) -> int:
     return GOOD
 
 
-async def _fill(folder: Path, snapshot: Snapshot, documents: Iterator[bytes]) -> None:
-    """Write a node's disk.  It gets its name when it is whole."""
+async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes]) -> None:
+    """Write a node's data directory under a temporary name, then rename it into place."""
     draft = folder / f"{DATA}.restoring"
     shutil.rmtree(draft, ignore_errors=True)
     draft.mkdir()

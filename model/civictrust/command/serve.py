@@ -1,4 +1,4 @@
-"""`civictrust serve`: one process of the cluster, a node or the transparency log."""
+"""`civictrust serve`: run one node or the transparency log."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ from .requests import Dialect, Rules
 INCARNATION, OUTPUT = "incarnation", "output.txt"
 
 RAFT = "raft"
-"""How the files with a node's term, vote and log are called: `raft.wal`, and further ones."""
+"""The stem of a node's Raft log files: `raft.wal` and its later segments."""
 
 JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial")
-"""Observations that are written down when they change."""
+"""The observations that are written to the process's output when they change."""
 
 
 def run(options: Namespace) -> int:
-    """Serve until told to stop."""
+    """Run the process until it is stopped, or start it in the background with `--detach`."""
     folder = folder_of(options)
     node = read(folder / NODE, Node)
     if options.detach:
@@ -56,10 +56,10 @@ def run(options: Namespace) -> int:
 
 
 def _detach(node: Node, folder: Path, options: Namespace) -> None:
-    """Start the process unless it runs, and wait until it answers.
+    """Start the process in the background unless it is already running, and wait until it answers.
 
     Raises:
-        UnhealthyError: It runs and does not answer.
+        UnhealthyError: The process was already running but is hung or has just exited.
     """
     process = background.holder(folder / LOCK)
     if process is None:
@@ -87,7 +87,7 @@ def _detach(node: Node, folder: Path, options: Namespace) -> None:
 
 
 def is_serving(node: Node) -> bool:
-    """Return True if the program of this process answers.  A process listens before it has read its disk, which may yet fail."""
+    """Return True if the process answers a request.  Connecting is not enough, because it listens before recovery, which may fail."""
     try:
         with Connection(parse_address(node.listen), node.cluster, timeout=0.5, name=node.name) as connection:
             connection.ask(("log-checkpoint",) if node.name == LOG else ("status",), timeout=0.5)
@@ -97,7 +97,7 @@ def is_serving(node: Node) -> bool:
 
 
 def folder_of(options: Namespace) -> Path:
-    """The folder of a process: what was given, or that name in the cluster's folder."""
+    """Return the process's folder.  The argument is a path, or a name in the cluster's folder."""
     for folder in (Path(options.process), options.cluster / options.process):
         if (folder / NODE).exists():
             return folder
@@ -128,10 +128,10 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
 
 
 def _program(node: Node, disk: ServiceDisk) -> Program:
-    """The program of a process, given what its disk has lost.
+    """Return the program to run, after checking whether any log file has shrunk.
 
-    A node with a log that has become shorter is one with a damaged log: the others replace it.  Nobody can replace the transparency log,
-    which would contradict checkpoints that it has signed.
+    A node whose Raft log shrank is treated as damaged and is replaced.  A transparency log that shrank refuses to start, because it would
+    contradict its own signed checkpoints.
     """
     lost = disk.losses()
     if node.name == LOG:
@@ -155,7 +155,7 @@ def _program(node: Node, disk: ServiceDisk) -> Program:
 
 
 def _refuse_newer(data: Path) -> None:
-    """Refuse logs of a newer version: nothing is wrong with them, and nobody must replace them."""
+    """Refuse logs of a newer format version, so that they are not mistaken for damaged logs and replaced."""
     for path in sorted(data.glob("*.wal")):
         with path.open("rb") as file:
             header = Header.decode(file.read(FIRST_FRAME))
@@ -165,12 +165,12 @@ def _refuse_newer(data: Path) -> None:
 
 
 def _next_incarnation(path: Path) -> int:
-    """How many times the process has been started, this time included."""
+    """Increment and return the process's start count."""
     try:
         count = int(path.read_bytes()[:20])
     except FileNotFoundError:
         count = 0
     except ValueError:
-        count = 0  # damaged; it is for people who read the output, and nothing depends on it
+        count = 0  # the file is damaged, but the count is only informational
     write_whole(path, [b"%d\n" % (count + 1)])
     return count + 1

@@ -1,7 +1,7 @@
-"""`civictrust state-hash`: whether all nodes made the same of the same log.
+"""`civictrust state-hash`: check that all nodes have the same state at the same log index.
 
-A node answers with the index that it has applied and the hash of its state there.  Under load they are never all at the same index at the
-same moment; so they are asked until there is an index for which every node has told its hash.
+Each node reports its applied index and state hash.  Under load the indices rarely match, so the command polls until every node has reported
+a hash for one index.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from .output import show
 
 
 def run(options: Namespace) -> int:
-    """Compare them."""
+    """Compare the nodes' state hashes and print the result."""
     client = Client(options)
     names = [*client.cluster.nodes]
     hashes: dict[int, dict[str, str]] = {}
@@ -27,17 +27,17 @@ def run(options: Namespace) -> int:
                     latest[name] = f"{state} at index {index}"
                 case error:
                     latest[name] = f"unknown: {error}"
-        for index, told in sorted(hashes.items(), reverse=True):
-            if len(set(told.values())) > 1:
-                lines = [f"{name}  {told[name]}" for name in sorted(told)]
+        for index, by_node in sorted(hashes.items(), reverse=True):
+            if len(set(by_node.values())) > 1:
+                lines = [f"{name}  {by_node[name]}" for name in sorted(by_node)]
                 text = "\n".join([*lines, f"the nodes differ at index {index}: stop issuing, and keep all data for an investigation"])
-                show(options, {"same": False, "index": index, "hashes": told}, text)
+                show(options, {"same": False, "index": index, "hashes": by_node}, text)
                 return FAILED
-            if len(told) == len(names):
+            if len(by_node) == len(names):
                 show(
                     options,
-                    {"same": True, "index": index, "hashes": told},
-                    f"{told[names[0]]} at index {index} on all of {', '.join(names)}",
+                    {"same": True, "index": index, "hashes": by_node},
+                    f"{by_node[names[0]]} at index {index} on all of {', '.join(names)}",
                 )
                 return GOOD
     lines = [f"{name}  {latest[name]}" for name in names]

@@ -1,4 +1,4 @@
-"""`civictrust stop`: end a process of the cluster that runs on this machine."""
+"""`civictrust stop`: stop a process that runs on this machine."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .serve import folder_of, is_serving
 
 
 def run(options: Namespace) -> int:
-    """End it, or see that it has ended."""
+    """Stop the process, or confirm that it is not running."""
     folder = folder_of(options)
     try:
         process = background.stop(folder / LOCK, options.timeout, force=options.force)
@@ -24,8 +24,8 @@ def run(options: Namespace) -> int:
         raise UnhealthyError(f"{error}; {advice}") from None
     if process is None and _serves_elsewhere(folder):
         raise UnhealthyError(f"{folder.name} still serves, from another folder or machine; run this command there")
-    told = f"{folder.name} did not run" if process is None else f"{folder.name} has ended, which was process {process}"
-    show(options, {"name": folder.name, "process": process}, [told])
+    message = f"{folder.name} did not run" if process is None else f"{folder.name} has ended, which was process {process}"
+    show(options, {"name": folder.name, "process": process}, [message])
     return GOOD
 
 

@@ -1,7 +1,7 @@
-"""`civictrust verify`: what documents are worth, by their bundles.
+"""`civictrust verify`: verify documents from their bundles.
 
-A bundle proves itself: the transparency log, the registrar and the issuer have signed parts of it, and `cluster.json` has their public
-keys.  So the documents of a cluster are verified here and not by the node that is asked for them, and those in files without any node.
+The transparency log, the registrar and the issuer each sign part of a bundle, and `cluster.json` has their public keys.  So verification
+runs locally and need not trust the node that sent the bundle.  Saved bundles need no node at all.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .output import show
 
 
 def run(options: Namespace) -> int:
-    """Verify all that is named."""
+    """Verify the named requests and bundle files, and print their verdicts."""
     if not options.requests and not options.bundle:
         raise BadInputError("say what to verify: the request of a document, or --bundle FILE")
     if options.save and not options.requests:
@@ -60,7 +60,7 @@ def run(options: Namespace) -> int:
 
 
 def _fetch(client: Client, request: str) -> bytes:
-    """A document's bundle, as soon as it is anchored."""
+    """Wait until a document is anchored, then return its bundle."""
     for _ in client.attempts():
         match client.ask(("bundle", request)):
             case ("bundle", bytes(data)):
@@ -89,5 +89,5 @@ def _save(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
 
 
 def _file_name(request: str) -> str:
-    """A request's name without what means something in paths."""
+    """Convert a request name to a safe file name."""
     return "".join(character if character.isalnum() or character in "-_" else "_" for character in request)[:100]

@@ -1,7 +1,7 @@
-"""The drills of CivicTrust, as classes that a program calls, and as a list for `killpoint drill`.
+"""CivicTrust's drills, as Python classes and as a list for `killpoint drill`.
 
-`NodeCrashDrill`, `PartitionDrill` and `KeyCompromiseRunbook` are planned phase by phase; `RestoreValidator` makes a cluster anew from a
-checkpoint; `ChaosMatrix` goes through eight failures.  All take `real=DIR` to use operating-system processes.
+`NodeCrashDrill`, `PartitionDrill` and `KeyCompromiseRunbook` are planned phase by phase.  `RestoreValidator` rebuilds a cluster from a
+checkpoint.  `ChaosMatrix` runs eight kinds of failure.  Pass `real=DIR` to any of them to use real processes.
 """
 
 from .key_compromise import KEY_COMPROMISE, KeyCompromiseResult, KeyCompromiseRunbook
@@ -30,4 +30,4 @@ __all__ = [
 ]
 
 DRILLS = (NODE_CRASH, PARTITION, KEY_COMPROMISE, PARTIAL_ISSUANCE, *ROWS)
-"""All that `killpoint drill` runs; the first two replace those that every scenario with roles has."""
+"""The drills that `killpoint drill` runs.  The first two replace the default drills for scenarios with roles."""

@@ -1,4 +1,4 @@
-"""Failures that only CivicTrust's drills inject."""
+"""Faults that only CivicTrust's drills inject."""
 
 from __future__ import annotations
 
@@ -13,28 +13,28 @@ __all__ = ["MalformedInput", "ToldAgain"]
 
 
 class MalformedInput(Fault, frozen=True):
-    """Clients begin to send garbage (a broken program, a scanner): bytes, half a request, a request with wrong parts.
+    """Marks the moment at which clients start to send malformed requests.
 
-    It marks the moment; what they send are calls of `malformed` in the same schedule.  Everything may be asserted.
+    The requests themselves are `malformed` calls in the same schedule.  All properties must still hold.
     """
 
     for_real: ClassVar[bool] = True
 
     def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002  # the interface of faults
-        """Nothing happens to the world."""
+        """Report the fault as injected without changing anything."""
         return FaultOutcome("struck")
 
 
 class ToldAgain(Fault, frozen=True):
-    """The operator is told of a stolen key once more, since he was interrupted; he begins the runbook from its first step.
+    """Notifies an interrupted operator of a stolen key again, so that the runbook restarts from its first step.
 
-    Every step may be repeated, so everything may be asserted.
+    Every step is idempotent, so all properties must still hold.
     """
 
     for_real: ClassVar[bool] = True
     issuer: str
 
     def strike(self, world: World) -> FaultOutcome:
-        """Tell him."""
+        """Notify the operator again."""
         world.notice(self.issuer)
         return FaultOutcome("struck")

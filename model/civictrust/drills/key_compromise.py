@@ -1,4 +1,4 @@
-"""The key-compromise drill: a signing key is stolen and used, and the runbook is carried out."""
+"""The key-compromise drill: a signing key is stolen and used, and the operator follows the runbook."""
 
 from __future__ import annotations
 
@@ -22,32 +22,32 @@ from .signs import Accepted, Revoked
 __all__ = ["KEY_COMPROMISE", "KeyCompromiseResult", "KeyCompromiseRunbook"]
 
 NOTICED = 1.0
-"""Seconds between the theft and its discovery, unless told otherwise."""
+"""The default time between the theft and its discovery, in seconds."""
 
 INTERRUPTED = 0.015
-"""Seconds into the runbook at which the operator's process dies: after the key was revoked, and before there is a new one."""
+"""Seconds after the discovery at which an interrupted operator is killed, early in the runbook."""
 
 LOOKS = (3.0, 4.5)
-"""Seconds after the discovery at which the documents are evaluated again."""
+"""Seconds after the discovery at which the documents' verdicts are read."""
 
 
-class _Rows(msgspec.Struct, frozen=True):
-    """How the documents of the stolen key stand: by verdict, and which suspect ones have no successor."""
+class _VerdictCounts(msgspec.Struct, frozen=True):
+    """The numbers of valid and suspect documents of the stolen key."""
 
     valid: int
     suspect: int
 
 
-def _evaluated(record: Record) -> _Rows | None:
+def _count_verdicts(record: Record) -> _VerdictCounts | None:
     look = last_answer(record, "documents")
     if look is None or not isinstance(look.result, tuple):
         return None
     verdicts = [row[4] for row in look.result]
-    return _Rows(verdicts.count(DocumentVerdict.VALID), verdicts.count(DocumentVerdict.SUSPECT))
+    return _VerdictCounts(verdicts.count(DocumentVerdict.VALID), verdicts.count(DocumentVerdict.SUSPECT))
 
 
 def _first_accepted(record: Record, key: str) -> tuple[float, int] | None:
-    """When the first document signed with a key was accepted, and its log index."""
+    """Return the time and log index of the first accepted document signed with `key`, or None."""
     for one in record.history:
         accepted = one.values.get("accepted") if isinstance(one, Observe) else None
         if isinstance(accepted, tuple) and accepted[2] == key:
@@ -56,7 +56,7 @@ def _first_accepted(record: Record, key: str) -> tuple[float, int] | None:
 
 
 def _revoked(record: Record, key: str) -> tuple[float, int] | None:
-    """When a key was revoked, and from which log index on."""
+    """Return the time and log index of the key's revocation, or None."""
     for one in record.history:
         revoked = one.values.get("revoked") if isinstance(one, Observe) else None
         if isinstance(revoked, tuple) and revoked[0] == key:
@@ -66,7 +66,7 @@ def _revoked(record: Record, key: str) -> tuple[float, int] | None:
 
 def _refused_after(issuer: str) -> Callable[[Record], str | None]:
     def late(record: Record) -> str | None:
-        """What is wrong if the stolen key signed a document behind its revocation."""
+        """Return a failure message if the key was not revoked or signed a document after its revocation."""
         cut = _revoked(record, issuer)
         if cut is None:
             return "it was never revoked"
@@ -79,16 +79,16 @@ def _refused_after(issuer: str) -> Callable[[Record], str | None]:
     return late
 
 
-def _flagged(record: Record) -> str | None:
-    """What is wrong if the thief's time left no suspect documents, or the time before it no valid ones."""
-    rows = _evaluated(record)
+def _check_flagged(record: Record) -> str | None:
+    """Return a failure message unless the stolen key has both valid and suspect documents."""
+    rows = _count_verdicts(record)
     if rows is None:
         return "the documents were not evaluated again"
     return None if rows.suspect and rows.valid else f"{rows.valid} are valid and {rows.suspect} suspect"
 
 
 def key_compromise(issuer: str, noticed: float = NOTICED, *, interrupted: bool = False) -> Drill:
-    """The drill for the first key of an issuer; `interrupted` kills the operator in the middle of the runbook."""
+    """Return the drill that steals an issuer's first key.  `interrupted` kills the operator in the middle of the runbook."""
     then: list[Action] = [Call(noticed + at, "", "documents", {"issuer": issuer}) for at in LOOKS]
     if interrupted:
         then.append(Inject(noticed + INTERRUPTED, Kill(target="operator", duration=0.3)))
@@ -104,7 +104,7 @@ def key_compromise(issuer: str, noticed: float = NOTICED, *, interrupted: bool =
         about=f"The key of {issuer} is stolen and used; it is noticed after {noticed:g} s, and the operator follows the runbook.",
         checks={
             "the stolen key signs nothing behind its revocation": _refused_after(issuer),
-            "earlier documents stay valid, later ones are suspect": _flagged,
+            "earlier documents stay valid, later ones are suspect": _check_flagged,
         },
         variant=REFERENCE,
     )
@@ -114,9 +114,9 @@ KEY_COMPROMISE = key_compromise("registry")
 
 
 class KeyCompromiseResult(DrillResult, frozen=True, kw_only=True):
-    """Times are seconds from the beginning of the run, None for a step that was not reached.
+    """The result of `KeyCompromiseRunbook`.  Times are seconds since the start of the run, or None if the step was not reached.
 
-    `flagged` documents of the old key are suspect, `still_valid` are not.  `completed`: every step of the runbook was carried out.
+    `flagged` and `still_valid` count the old key's suspect and valid documents.  `completed` is True if every step of the runbook ran.
     """
 
     stolen: float | None
@@ -131,14 +131,13 @@ class KeyCompromiseResult(DrillResult, frozen=True, kw_only=True):
 
 
 class KeyCompromiseRunbook(PhasedDrill):
-    """Steal an issuer's key, notice it, revoke it, give the issuer a new one, and evaluate all documents of the old one again.
+    """A drill that steals an issuer's key, revokes and replaces it, and checks the verdicts of its documents.
 
-    ::
+    Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
         result = KeyCompromiseRunbook().start_issuance(50).steal_key("registry").notice(after=1.0).wait_and_verify(10)
 
-    `interrupt` kills the operator in the middle; he then begins again.  All but `wait_and_verify` only plan; it runs the plan (see
-    `phases.py`).
+    Add `interrupt()` to kill the operator midway and have the runbook start over.
     """
 
     _issuer = ""
@@ -146,10 +145,10 @@ class KeyCompromiseRunbook(PhasedDrill):
     _interrupted = False
 
     def steal_key(self, issuer: str) -> Self:
-        """Phase 2: somebody else has the issuer's key, and signs with it.
+        """Plan phase 2: a thief obtains the issuer's key and signs documents with it.
 
         Raises:
-            DrillError: there is no such issuer.
+            DrillError: The issuer does not exist.
         """
         if issuer not in DrilledCivicTrust.keys:
             raise DrillError(f"there is no issuer {issuer!r}; there are {', '.join(DrilledCivicTrust.keys)}")
@@ -157,26 +156,26 @@ class KeyCompromiseRunbook(PhasedDrill):
         return self._planned(f"steal_key({issuer!r})")
 
     def notice(self, after: float = NOTICED) -> Self:
-        """Phase 3: so many seconds later the operator is told, and begins with the runbook."""
+        """Plan phase 3: the operator learns of the theft `after` seconds later and starts the runbook."""
         self._noticed = after
         return self._planned(f"notice({after!r})")
 
     def interrupt(self) -> Self:
-        """The operator's process dies between two steps, and begins again when he is told once more."""
+        """Plan to kill the operator during the runbook and to notify it again afterwards."""
         self._interrupted = True
         return self._planned("interrupt()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> KeyCompromiseResult:
-        """Phase 4: the checks, with `timeout` seconds from the theft until the issuer signs with a new key.
+        """Run the plan and return the result.  The issuer must sign with a new key within `timeout` seconds of the theft.
 
         Raises:
-            DrillError: a phase was not planned.
+            DrillError: A required phase was not planned.
         """
         drill = key_compromise(self._issuer, self._noticed, interrupted=self._interrupted) if self._issuer else None
         drill = drill and msgspec.structs.replace(drill, within=timeout)
         record, report, schedule = self._conducted(drill, "steal_key(issuer)", timeout)
         stolen, new_key = report.at("injected"), f"{self._issuer}-2"
-        revoked, renewed, rows = _revoked(record, self._issuer), _first_accepted(record, new_key), _evaluated(record)
+        revoked, renewed, rows = _revoked(record, self._issuer), _first_accepted(record, new_key), _count_verdicts(record)
         return KeyCompromiseResult(
             passed=report.verdict == "passed",
             reason=report.reason,

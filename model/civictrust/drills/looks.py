@@ -1,4 +1,4 @@
-"""What a run of CivicTrust shows about its documents and nodes."""
+"""Queries about the documents and nodes in a recorded CivicTrust run."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["Documents", "agreed_since", "contradictions", "documents_of", "last_
 
 
 class Documents(NamedTuple):
-    """How the documents that clients asked for stand on all nodes together, in the end."""
+    """Counts of the requested documents by final state, across all nodes."""
 
     committed: int
     aborted: int
@@ -19,13 +19,16 @@ class Documents(NamedTuple):
 
 
 def last_answer(record: Record, function: str) -> Operation | None:
-    """The last call of an operation that succeeded."""
+    """Return the last successful call of `function`, or None."""
     return next((one for one in reversed(record.history.operations) if one.function == function and one.ok), None)
 
 
 def documents_of(record: Record) -> Documents | None:
-    """Committed: in the log, and on every node.  Pending: stored without a place in the log, on some node's way to an end, or not known
-    to every node.  Aborted: asked for, and nowhere.  None if the run ended before somebody looked."""
+    """Count the requested documents by final state.  Return None if the run has no audit or no inventory.
+
+    A document is committed if it is in every node's ledger.  It is pending if it is stored but not logged, has an open intent or is in only
+    some ledgers.  All others are aborted.
+    """
     audit, inventory = last_answer(record, "audit"), last_answer(record, "inventory")
     if audit is None or inventory is None:
         return None
@@ -42,7 +45,7 @@ def documents_of(record: Record) -> Documents | None:
 
 
 def unfinished(record: Record) -> str | None:
-    """What is wrong if a document is neither committed nor aborted on every node."""
+    """Return a failure message if a document is still pending or the final state is unknown."""
     found = documents_of(record)
     if found is None:
         return "nobody could look at all nodes in the end"
@@ -50,12 +53,12 @@ def unfinished(record: Record) -> str | None:
 
 
 def leaders(record: Record) -> list[tuple[float, str]]:
-    """Who became leader, and when."""
+    """Return the (time, host) of each change to the leader role."""
     return [(one.time, one.host) for one in record.history if isinstance(one, Observe) and one.values.get("role") == "leader"]
 
 
 def contradictions(record: Record) -> int:
-    """Requests that two nodes accepted with different contents."""
+    """Count the requests that were accepted with more than one digest."""
     digests: dict[str, set[str]] = {}
     for one in record.history:
         accepted = one.values.get("accepted") if isinstance(one, Observe) else None
@@ -65,7 +68,7 @@ def contradictions(record: Record) -> int:
 
 
 def agreed_since(record: Record, nodes: tuple[str, ...], time: float) -> float | None:
-    """The first moment from `time` on at which all nodes have the same state, None if there is none."""
+    """Return the first time from `time` on at which all `nodes` have the same state hash, or None."""
     states: dict[str, object] = {}
     for one in record.history:
         if isinstance(one, Incident) and one.kind in ("kill", "restart"):

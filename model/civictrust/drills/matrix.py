@@ -1,4 +1,4 @@
-"""The chaos matrix: eight failures, the degraded mode that each must lead to, and when that ends."""
+"""The chaos matrix: eight failures, each with its expected degraded mode and recovery condition."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ __all__ = ["CATEGORIES", "ROWS", "ChaosMatrix", "MatrixResult", "RowResult"]
 TEN_MINUTES = 600.0
 
 DAMAGED_BIT = 8 * 300
-"""Near the beginning of the log: damage at its end could be a write that a crash cut off."""
+"""The bit to flip.  It is near the start of the log, because damage at the end looks like a torn write."""
 
 CATEGORIES = {
     "CT-001": "node crash",
@@ -40,7 +40,7 @@ CATEGORIES = {
 
 
 def refused(record: Record) -> str | None:
-    """What is wrong if some garbage was not refused with a reason."""
+    """Return a failure message unless every malformed request was sent and rejected with a reason."""
     calls = [one for one in record.history.operations if one.function == "malformed"]
     odd = [one.describe() for one in calls if one.outcome is not Outcome.FAIL]
     return "; ".join(odd) or (None if len(calls) == len(GARBAGE) else f"only {len(calls)} of {len(GARBAGE)} were sent")
@@ -128,11 +128,11 @@ ROWS = (
         variant=REFERENCE,
     ),
 )
-"""The rows, as drills of the scenario."""
+"""One drill per row of the matrix."""
 
 
 class RowResult(msgspec.Struct, frozen=True):
-    """One row: what was expected, and what was observed; `error` if the row itself crashed."""
+    """The expected and the observed behaviour of one row.  `error` is set if the row produced no report."""
 
     id: str
     category: str
@@ -145,7 +145,7 @@ class RowResult(msgspec.Struct, frozen=True):
 
 
 class MatrixResult(msgspec.Struct, frozen=True):
-    """All rows that ran, by id."""
+    """The results of the rows that ran, by id, and their totals."""
 
     total: int
     passed: int
@@ -153,7 +153,7 @@ class MatrixResult(msgspec.Struct, frozen=True):
     results: dict[str, RowResult]
 
     def text(self) -> str:
-        """A table, and below it how many passed."""
+        """Return the results as a table, followed by the number of rows that passed."""
         rows = [("row", "", "category", "expected", "observed")]
         rows += [
             (row.id, "ok" if row.passed else "FAILED", row.category, row.expected, row.error or row.observed)
@@ -162,21 +162,26 @@ class MatrixResult(msgspec.Struct, frozen=True):
         return "\n".join([*columns(rows), f"{self.passed} of {self.total} passed"])
 
     def json(self) -> str:
-        """The same as JSON."""
+        """Return the results as JSON."""
         return msgspec.json.format(msgspec.json.encode(self), indent=1).decode()
 
 
 class ChaosMatrix:
-    """Runs the rows of the matrix, simulated, or on real processes with their files below `real`.
+    """Runs the rows of the chaos matrix.  A row that fails or crashes does not stop the others.
 
-    A row that fails or crashes does not stop the others.  `drills` may hold rows of your own.
+    Args:
+        nodes: The number of nodes in the cluster.
+        documents: The number of requests in each row's workload.
+        seed: The seed of the runs.
+        real: A folder for the files of real processes, or None to simulate.
+        drills: The rows to run, which may include your own.
     """
 
     def __init__(
         self, *, nodes: int = 3, documents: int = 20, seed: int = 0, real: Path | None = None, drills: tuple[Drill, ...] = ROWS
     ) -> None:
         self.reports: dict[str, DrillReport] = {}
-        """The full report of each row that could be judged."""
+        """The full report of each row that produced one, by id."""
         self._nodes = nodes
         self._documents = documents
         self._seed = seed
@@ -184,7 +189,7 @@ class ChaosMatrix:
         self._drills = drills
 
     def run(self, stop: Callable[[], bool] = lambda: False) -> MatrixResult:
-        """Run all rows."""
+        """Run the rows and return their results.  End early if `stop` returns True."""
         results = {}
         steps = conduct(
             self._drills,

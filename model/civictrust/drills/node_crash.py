@@ -1,4 +1,4 @@
-"""The node-crash drill: the leader dies while documents are being issued."""
+"""The node-crash drill: the leader is killed while documents are being issued."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ NODE_CRASH = msgspec.structs.replace(
 
 
 class NodeCrashResult(DrillResult, frozen=True, kw_only=True):
-    """Times are seconds from the beginning of the run; None if it did not happen.
+    """The result of `NodeCrashDrill`.  Times are seconds since the start of the run, or None if the event did not happen.
 
-    `committed`, `aborted` and `pending` are documents, on all nodes together; `duplicates` those that are in the log more than once.
+    `committed`, `aborted` and `pending` count documents across all nodes.  `duplicates` counts documents that were logged more than once.
     """
 
     crash_time: float | None
@@ -36,28 +36,26 @@ class NodeCrashResult(DrillResult, frozen=True, kw_only=True):
 
 
 class NodeCrashDrill(PhasedDrill):
-    """Issue documents, kill the leader, wait for the next, and verify that none was lost, doubled or left half done.
+    """A drill that kills the leader under load and checks that no document is lost, duplicated or left half issued.
 
-    ::
+    Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
         result = NodeCrashDrill(nodes=5).start_issuance(50).kill_leader().wait_and_verify(10)
         assert result.passed, result.reason
-
-    The first two methods only plan, and `wait_and_verify` runs the plan (see `phases.py`).
     """
 
     _drill: Drill | None = None
 
     def kill_leader(self) -> Self:
-        """Phase 2: SIGKILL for whoever leads, in the middle of phase 1."""
+        """Plan phase 2: kill the leader with SIGKILL while documents are being issued."""
         self._drill = NODE_CRASH
         return self._planned("kill_leader()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> NodeCrashResult:
-        """Phase 3: a new leader and all answers within `timeout` seconds, then the checks.
+        """Run the plan and return the result.  The cluster must fail over and recover within `timeout` seconds.
 
         Raises:
-            DrillError: a phase was not planned.
+            DrillError: A required phase was not planned.
         """
         drill = self._drill and msgspec.structs.replace(self._drill, within=timeout)
         record, report, schedule = self._conducted(drill, "kill_leader()", timeout)

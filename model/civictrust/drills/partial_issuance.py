@@ -1,6 +1,6 @@
-"""The partial-issuance drill: the leader dies after it has stored a document and before it has logged it.
+"""The partial-issuance drill: the leader is killed after it stores a document and before it logs it.
 
-A client that repeats its request finishes the issuance before recovery looks.  So the clients of this drill send each request once.
+A client's retry would finish the issuance before recovery runs, so this drill's clients send each request once.
 """
 
 from __future__ import annotations
@@ -46,14 +46,14 @@ class CivicTrustWithoutRetries(CivicTrust):
 
 
 def _partials(events: Iterable[Event]) -> Iterator[tuple[Observe, str, str]]:
-    """Yield each report of recovery: the event, the request, and its state."""
+    """Yield the (event, request, state) of each `partial` observation."""
     for event in events:
         if isinstance(event, Observe) and isinstance(partial := event.values.get("partial"), tuple):
             yield event, partial[0], partial[1]
 
 
 class _Recovery(msgspec.Struct, frozen=True):
-    """The sign that recovery reports a partial issuance in one of `states`."""
+    """A sign that matches when recovery reports a partial issuance in one of `states`."""
 
     states: tuple[str, ...]
 
@@ -65,7 +65,7 @@ class _Recovery(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:  # noqa: ARG002  # the interface of signs
-        """Describe the run without it."""
+        """Return the message to show if the sign never appeared."""
         return f"recovery reported no partial issuance as {' or '.join(self.states)}"
 
 

@@ -1,4 +1,4 @@
-"""The partition drill: the cluster is split, both sides are asked, and compared once they are together again."""
+"""The partition drill: split the cluster, send requests to both sides, heal the network and compare the nodes."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ __all__ = ["PARTITION", "PartitionDrill", "PartitionResult"]
 MINORITY = "PARTITION_MINORITY"
 
 APART = 3.0
-"""Seconds that the network is split, unless told otherwise."""
+"""The default duration of the partition, in seconds."""
 
 SETTLED = 1.5
-"""Seconds after which each side must know on which one it is."""
+"""Seconds after which each node must know whether it is in the minority."""
 
 
 def _cut(record: Record) -> tuple[Incident | None, Incident | None]:
-    """The partition, and its end."""
+    """Return the incidents that started and healed the partition.  Either may be None."""
     incidents = [one for one in record.history if isinstance(one, Incident)]
     cut = next((one for one in incidents if one.kind == "cut"), None)
     return cut, next((one for one in incidents if one.kind == "heal" and cut is not None and one.index > cut.index), None)
 
 
 def _polls(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
-    """What the minority and the majority answered, each time that all nodes were asked during the partition."""
+    """Return the minority's and the majority's replies to each `poll` made during the partition."""
     cut, heal = _cut(record)
     if cut is None:
         return []
@@ -46,20 +46,20 @@ def _polls(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
     found = []
     for one in record.history.operations:
         if one.function == "poll" and one.ok and one.invoked > cut.index and one.completed is not None and one.completed < until:
-            said = polled(one)
-            found.append(({host: said[host] for host in inside}, {host: said[host] for host in said if host not in inside}))
+            replies = polled(one)
+            found.append(({host: replies[host] for host in inside}, {host: replies[host] for host in replies if host not in inside}))
     return found
 
 
 def halted(record: Record) -> str | None:
-    """What is wrong if a node of the minority did anything else than say that it is one."""
+    """Return a failure message unless every minority node answered every poll with `PARTITION_MINORITY`."""
     polls = _polls(record)
     others = [f"{host} answered {word}" for minority, _ in polls for host, word in minority.items() if word != MINORITY]
     return "; ".join(others) or (None if polls else "nobody was asked")
 
 
 def continued(record: Record) -> str | None:
-    """What is wrong if the majority did not issue."""
+    """Return a failure message unless the majority issued a document in every poll."""
     polls = _polls(record)
     if polls and all("issued" in majority.values() for _, majority in polls):
         return None
@@ -67,13 +67,13 @@ def continued(record: Record) -> str | None:
 
 
 def split_brain(record: Record) -> str | None:
-    """What is wrong if two nodes accepted different documents for one request."""
+    """Return a failure message if different documents were accepted for one request."""
     number = contradictions(record)
     return f"{number} requests have two contents" if number else None
 
 
 def partition(seconds: float = APART) -> Drill:
-    """The drill with a partition of so many seconds."""
+    """Return the drill with a partition that lasts `seconds`."""
     moments = sorted({SETTLED, max(seconds - 0.7, SETTLED)})
     return Drill(
         "partition",
@@ -97,7 +97,10 @@ PARTITION = partition()
 
 
 class PartitionResult(DrillResult, frozen=True, kw_only=True):
-    """`split_brain_count` is the number of requests with two contents.  Durations are milliseconds; None if it did not end."""
+    """The result of `PartitionDrill`.  Durations are in milliseconds, or None if the interval never ended.
+
+    `split_brain_count` is the number of requests that were accepted with two different contents.
+    """
 
     minority_halted: bool
     majority_continued: bool
@@ -108,32 +111,30 @@ class PartitionResult(DrillResult, frozen=True, kw_only=True):
 
 
 class PartitionDrill(PhasedDrill):
-    """Split the cluster into a majority and a minority with the leader, ask both sides, heal, and compare.
+    """A drill that partitions the leader into a minority, sends requests to both sides, heals the network and compares the nodes.
 
-    ::
+    Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
         result = PartitionDrill(nodes=5).start_issuance(50).split().heal(after=3.0).wait_and_verify(10)
-
-    All but `wait_and_verify` only plan; it runs the plan (see `phases.py`).
     """
 
     _drill: Drill | None = None
 
     def split(self) -> Self:
-        """Phase 2: split the nodes in two, with the leader on the side without a majority."""
+        """Plan phase 2: split the nodes in two, with the leader in the minority."""
         self._drill = PARTITION
         return self._planned("split()")
 
     def heal(self, after: float = APART) -> Self:
-        """Phase 3: join both sides again, so many seconds after the split."""
+        """Plan phase 3: heal the partition `after` seconds after the split."""
         self._drill = partition(after)
         return self._planned(f"heal({after!r})")
 
     def wait_and_verify(self, timeout: float = 10.0) -> PartitionResult:
-        """Phase 4: the checks, with `timeout` seconds from the split to the recovery.
+        """Run the plan and return the result.  The cluster must recover within `timeout` seconds of the split.
 
         Raises:
-            DrillError: a phase was not planned.
+            DrillError: A required phase was not planned.
         """
         drill = self._drill and msgspec.structs.replace(self._drill, within=timeout)
         record, report, schedule = self._conducted(drill, "split()", timeout)

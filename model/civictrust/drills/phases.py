@@ -1,7 +1,7 @@
-"""What the drills of CivicTrust have in common as classes: phases that a program plans one by one, and then runs.
+"""The base class of the drills that are planned one phase at a time.
 
-The methods that begin, break and heal something only note it.  `wait_and_verify` makes a schedule of all that was noted, has it run, and
-judges the run.  So a drill is the same simulated and on real processes, and the schedule in its result repeats it.
+The phase methods only record a plan.  `wait_and_verify` turns the plan into a schedule, runs it and checks the run.  A drill is therefore
+the same in simulation and on real processes, and the schedule in its result can be replayed.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ __all__ = ["DrillResult", "PhasedDrill"]
 
 
 class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What every drill says: whether it passed, if not why, and the full report with the schedule that was run."""
+    """The fields of every drill result: whether it passed, the reason for a failure, the full report and the schedule."""
 
     passed: bool
     reason: str
@@ -33,10 +33,13 @@ class DrillResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PhasedDrill:
-    """Base of the drills.
+    """Base class of the phased drills.
 
-    `nodes` is the size of the cluster, `seed` chooses among runs, `mutant` plants a bug.  With `real` the nodes are processes of this
-    machine, with their files below that folder, which must not have a run of this drill yet.
+    Args:
+        nodes: The number of nodes in the cluster.
+        seed: The seed of the run.
+        mutant: The name of a bug to plant, if any.
+        real: A folder for the files of real processes, or None to simulate.  It must not already hold a run of this drill.
     """
 
     def __init__(self, nodes: int = 3, *, seed: int = 0, mutant: str | None = None, real: Path | None = None) -> None:
@@ -48,17 +51,17 @@ class PhasedDrill:
         self._phases: list[str] = []
 
     def start_issuance(self, num_documents: int) -> Self:
-        """Phase 1: clients issue so many documents, half of them in parallel."""
+        """Plan phase 1: clients issue `num_documents` documents, half of them in parallel."""
         self._documents = num_documents
         return self._planned(f"start_issuance({num_documents!r})")
 
     def _planned(self, phase: str) -> Self:
-        """Note how a phase was written, for the command that repeats the drill."""
+        """Record the source text of a phase call, for the command that repeats the drill."""
         self._phases.append(phase)
         return self
 
     def _command(self, timeout: float) -> str:
-        """What to paste into a shell to have the same drill again."""
+        """Return a shell command that repeats this drill."""
         name = type(self).__name__
         given = f"{self.nodes!r}, seed={self.seed!r}{f', mutant={self.mutant!r}' if self.mutant is not None else ''}"
         given += f", real=pathlib.Path({str(self.real) + '-again'!r})" if self.real is not None else ""
@@ -67,10 +70,10 @@ class PhasedDrill:
         return shlex.join(["python", "-c", f"{imports}; print(drills.{called}.passed)"])
 
     def _conducted(self, drill: Drill | None, missing: str, timeout: float) -> tuple[Record, DrillReport, Schedule]:
-        """Run what was planned.
+        """Run the plan.  Return its record, report and schedule.
 
         Raises:
-            DrillError: a phase is missing.
+            DrillError: A required phase was not planned.
         """
         if not self._documents:
             raise DrillError(f"{type(self).__name__}: call start_issuance(n) first, with at least 1 document")

@@ -1,7 +1,7 @@
-"""The restore drill: a checkpoint is taken, a new cluster begins with it on empty disks, and four things are checked.
+"""The restore drill: take a checkpoint, start a new cluster from it on empty disks and check that cluster.
 
-The state is the checkpoint's; every stored document verifies again; every revocation is there; a new document is issued and anchored.
-Revocations are compared with what the first cluster had said of them, not with the checkpoint, which might lack one.
+The state must match the checkpoint, every document must verify, every revocation must be present, and a new document must be issued and
+anchored.  Revocations are compared with the first cluster's observations, because the checkpoint itself might lack one.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ FRESH = 900_001
 
 
 class RestoreResult(DrillResult, frozen=True, kw_only=True):
-    """`report` is that of the cluster from which the checkpoint was taken, `schedule` that of the restored one.
+    """The result of `RestoreValidator`.  `report` describes the original cluster, and `schedule` is the restored cluster's.
 
-    `checkpoint_index` is the log index up to which the checkpoint goes.  `verified` documents were looked at; `revocations` are those that
-    the restored nodes know.
+    `checkpoint_index` is the last log index in the checkpoint.  `verified` counts the documents that were checked.  `revocations` counts
+    the revocations in the restored ledger.
     """
 
     checkpoint_matches: bool
@@ -59,27 +59,25 @@ class RestoreResult(DrillResult, frozen=True, kw_only=True):
 
 
 class RestoreValidator(PhasedDrill):
-    """Issue documents, have a key stolen and revoked, take a checkpoint, restore it on empty hosts, and validate what is there.
+    """A drill that issues documents, revokes a stolen key, takes a checkpoint, restores it on empty hosts and checks the result.
 
-    ::
+    Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
         result = RestoreValidator().start_issuance(50).take_checkpoint().wait_and_verify(10)
-
-    The first two methods only plan, and `wait_and_verify` runs the plan (see `phases.py`).
     """
 
     _taken = False
 
     def take_checkpoint(self) -> Self:
-        """Phase 2: when documents were issued and a key revoked, save the cluster's state and documents."""
+        """Plan phase 2: take a checkpoint after documents were issued and a key was revoked."""
         self._taken = True
         return self._planned("take_checkpoint()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> RestoreResult:
-        """Phase 3: begin a new cluster with it, which must issue and anchor within `timeout` seconds; then the checks.
+        """Run the plan, restore the checkpoint and return the result.  The new cluster has `timeout` seconds to anchor a document.
 
         Raises:
-            DrillError: a phase was not planned, or the first cluster gave no checkpoint.
+            DrillError: A required phase was not planned, or the first cluster gave no checkpoint.
         """
         drill = key_compromise("registry") if self._taken else None
         about = "Documents are issued, a key is stolen and revoked, and a checkpoint is taken, with which another cluster begins."
@@ -89,12 +87,12 @@ class RestoreValidator(PhasedDrill):
         taken = last_answer(before, "checkpoint")
         if taken is None or not isinstance(taken.result, bytes):
             raise DrillError("the cluster gave no checkpoint")
-        schedule = _restoration(taken.result, self.nodes, self.seed, timeout)
+        schedule = _restore_schedule(taken.result, self.nodes, self.seed, timeout)
         after = run_on(schedule, RestoredCivicTrust, None if self.real is None else self.real / "restored")
-        return _validated(before, after, taken.result, schedule, DrillResult(passed=True, reason="", report=report, schedule=schedule))
+        return _validate(before, after, taken.result, schedule, DrillResult(passed=True, reason="", report=report, schedule=schedule))
 
 
-def _restoration(checkpoint: bytes, nodes: int, seed: int, timeout: float) -> Schedule:
+def _restore_schedule(checkpoint: bytes, nodes: int, seed: int, timeout: float) -> Schedule:
     settings = {name: values[0] for name, values in RestoredCivicTrust.settings.items()}
     settings |= {CHECKPOINT: b64encode(checkpoint).decode(), HOSTS: nodes}
     calls = (
@@ -106,14 +104,14 @@ def _restoration(checkpoint: bytes, nodes: int, seed: int, timeout: float) -> Sc
     return Schedule(RESTORED, seed, calls, settings=settings, uptime=UPTIME)
 
 
-def _validated(before: Record, after: Record, checkpoint: bytes, schedule: Schedule, first: DrillResult) -> RestoreResult:
+def _validate(before: Record, after: Record, checkpoint: bytes, schedule: Schedule, first: DrillResult) -> RestoreResult:
     taken, _ = read_checkpoint(BytesIO(checkpoint))
     states: dict[str, object] = {}
     for one in after.history:
         if isinstance(one, Observe) and "state_hash" in one.values:
             states.setdefault(one.host, one.values["state_hash"])
     matches = bool(states) and set(states.values()) == {taken.state_hash}
-    standing, ledger = _standing(after)
+    standing, ledger = _verify_restored(after)
     said = (event.values.get("revoked") for event in before.history if isinstance(event, Observe))
     promised = {str(pair[0]): pair[1] for pair in said if isinstance(pair, tuple)}
     known = {} if ledger is None else ledger.revocations
@@ -147,8 +145,8 @@ def _validated(before: Record, after: Record, checkpoint: bytes, schedule: Sched
     )
 
 
-def _standing(after: Record) -> tuple[Standing, Ledger | None]:
-    """How the documents of the restored cluster stand, by the checkpoint that it gives of itself."""
+def _verify_restored(after: Record) -> tuple[Standing, Ledger | None]:
+    """Verify the restored cluster's documents from a new checkpoint of it.  Return the counts and its ledger."""
     given = last_answer(after, "checkpoint")
     if given is None or not isinstance(given.result, bytes):
         return Standing(), None

@@ -1,6 +1,6 @@
-"""A cluster that begins with a checkpoint, on disks that are empty.
+"""The scenario of a cluster that starts from a checkpoint on empty disks.
 
-The checkpoint is a setting of the schedule: so one file replays the run, and every process of a real run finds it.
+The checkpoint is a setting of the schedule, so one file replays the run and every real process can read it.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ __all__ = ["CHECKPOINT", "RESTORED", "RestoredCivicTrust"]
 RESTORED = f"{__name__}:RestoredCivicTrust"
 
 CHECKPOINT = "checkpoint"
-"""The setting that holds the file, in base 64."""
+"""The name of the setting that holds the checkpoint file, in base64."""
 
 
 async def fill(host: Host) -> None:
-    """Write the checkpoint to a host's disk, if it has no log yet.  The log comes last: whoever finds it finds everything."""
+    """Restore the checkpoint to a host's disk, unless it has a log.  The log is written last, so it marks a complete restore."""
     data = b64decode(str(host.settings.get(CHECKPOINT, "")))
     if not data or await host.disk.exists("raft.wal"):
         return
@@ -45,10 +45,10 @@ async def fill(host: Host) -> None:
 
 
 class RestoredNode(CivicTrustNode):
-    """A node that begins with the checkpoint."""
+    """A node that starts from the checkpoint."""
 
     async def run(self) -> None:
-        """Restore, if this is the first life; then serve."""
+        """Restore the checkpoint if the disk has no log yet, then serve."""
         await fill(self.host)
         await super().run()
 

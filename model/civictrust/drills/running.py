@@ -1,4 +1,4 @@
-"""Who runs the schedules of these drills: the simulator, or processes of this machine."""
+"""Execution of drill schedules in the simulator or on real processes."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ __all__ = ["run_on", "runner"]
 
 
 def runner(real: Path | None) -> Runner:
-    """Runs drills in the simulation, or on processes whose files are below `real`, in a folder for each drill."""
+    """Return a runner that simulates drills, or runs each on real processes in its own folder under `real`."""
     return lambda drill, schedule: run_on(schedule, staged(drill, DrilledCivicTrust), None if real is None else real / drill.name)
 
 
 def run_on(schedule: Schedule, scenario: type[Scenario], folder: Path | None) -> Record:
-    """The record of a schedule, not judged yet: simulated, or on processes with their files in `folder`."""
+    """Run a schedule and return its unchecked record.  Simulate it if `folder` is None, else use real processes with files there."""
     if folder is None:
         return simulated(schedule, scenario)
     return run_for_real(schedule, scenario, folder, reference=schedule.scenario, judge=False)

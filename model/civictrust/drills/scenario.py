@@ -1,7 +1,7 @@
-"""CivicTrust with the questions that only its drills ask.
+"""The CivicTrust scenario with extra operations for drills.
 
-The operations below are called at planned moments and are never drawn.  They speak to single nodes, where clients look for the leader, so
-that a node's own answer is seen: that it is cut off, that documents wait to be anchored, that garbage is garbage.
+Drills call these operations at planned times, and exploration never generates them.  `poll` and `statuses` ask every node directly, so they
+show a node's own view, for example that it is in the minority.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ LOAD = ("issue", "lookup", "audit")
 """The operations that drills call.  The others change keys or are refused on purpose, which would read as symptoms of the failure."""
 
 ATTEMPT = 0.5
-"""Seconds that a node gets to answer; one that is cut off must do so at once."""
+"""Seconds to wait for a node's reply.  A partitioned node must still reply at once."""
 
 GARBAGE: tuple[Value, ...] = (
     ("submit", b""),
@@ -41,33 +41,33 @@ GARBAGE: tuple[Value, ...] = (
     (),
     None,
 )
-"""What is sent instead of a document or a request."""
+"""The malformed requests that the `malformed` operation sends."""
 
 NO_ANSWER = "no answer"
 
 PAUSE = 0.1
-"""Seconds between two questions for a receipt."""
+"""Seconds between polls for a receipt."""
 
 
 class DrilledCivicTrust(CivicTrust):
-    """The issuance cluster, and questions to its single nodes."""
+    """The issuance cluster, with extra operations for drills."""
 
     drills = "killpoint.model.civictrust.drills:DRILLS"
 
     @operation(weight=0.0, number=range(1, 1000))
     async def poll(self, client: Client, number: int) -> tuple[tuple[str, Value], ...]:
-        """Ask every node to issue the same document, and tell what each says: the first word of its answer."""
+        """Ask every node to issue the same document.  Return the first word of each node's reply."""
         request = ("issue", f"polled-{number}", "court", "asked of every node", trio.current_time())
-        return await _asked_of_all(client, request, lambda reply: reply[0] if isinstance(reply, tuple) and reply else reply)
+        return await _ask_all(client, request, lambda reply: reply[0] if isinstance(reply, tuple) and reply else reply)
 
     @operation(weight=0.0)
     async def statuses(self, client: Client) -> tuple[tuple[str, Value], ...]:
-        """What every node says of itself, as pairs of names and values."""
-        return await _asked_of_all(client, ("status",), lambda reply: reply)
+        """Return each node's status as (name, value) pairs."""
+        return await _ask_all(client, ("status",), lambda reply: reply)
 
     @operation(weight=0.0, number=range(len(GARBAGE)))
     async def malformed(self, client: Client, number: int) -> None:
-        """Send garbage; it must be refused with a reason."""
+        """Send a malformed request, which the cluster must reject with a reason."""
         match await ask_cluster(client, client.servers, GARBAGE[number], client.memory):
             case ("rejected", str(why)) if why:
                 raise Failed(f"refused: {why}")
@@ -76,12 +76,12 @@ class DrilledCivicTrust(CivicTrust):
 
     @operation(weight=0.0, issuer=CivicTrust.keys)
     async def documents(self, client: Client, issuer: str) -> Value:
-        """The documents that the first key of an issuer signed, each with its verdict."""
+        """Return the documents signed with an issuer's first key, with their verdicts."""
         return await ask_cluster(client, client.servers, ("documents", issuer), client.memory)
 
     @operation(weight=0.0, timeout=10.0)
     async def checkpoint(self, client: Client) -> bytes:
-        """The cluster's state and all its documents, as `civictrust checkpoint` writes them."""
+        """Return the bytes of a checkpoint file, as `civictrust checkpoint` writes it."""
         reply = await ask_cluster(client, client.servers, ("snapshot",), client.memory)
         assert isinstance(reply, tuple)
         state = reply[1]
@@ -97,7 +97,7 @@ class DrilledCivicTrust(CivicTrust):
 
     @operation(weight=0.0, timeout=30.0, document=range(1, 20), within=(10.0,))
     async def anchored(self, client: Client, document: int, within: float) -> bytes:
-        """The receipt of a document in the transparency log, as soon as there is one, for at most so many seconds."""
+        """Wait up to `within` seconds for a document's receipt and return it."""
         with trio.move_on_after(within):
             while True:
                 match await ask_cluster(client, client.servers, ("receipt", f"d{document}"), client.memory):
@@ -107,7 +107,7 @@ class DrilledCivicTrust(CivicTrust):
         raise Unknown("there is no receipt")
 
 
-async def _asked_of_all(client: Client, request: Value, told: Callable[[Any], Value]) -> tuple[tuple[str, Value], ...]:
+async def _ask_all(client: Client, request: Value, summarize: Callable[[Any], Value]) -> tuple[tuple[str, Value], ...]:
     answers: dict[str, Value] = {}
 
     async def ask(server: str) -> None:
@@ -116,7 +116,7 @@ async def _asked_of_all(client: Client, request: Value, told: Callable[[Any], Va
             reply = await client.request(server, request, timeout=ATTEMPT)
         except trio.TooSlowError:
             return
-        answers[server] = told(reply)
+        answers[server] = summarize(reply)
 
     async with trio.open_nursery() as nursery:
         for server in client.servers:

@@ -1,4 +1,4 @@
-"""How the degraded modes of CivicTrust are seen, where a node's `mode` does not say it."""
+"""Signs that detect the degraded states which a node's `mode` observation does not show."""
 
 from __future__ import annotations
 
@@ -13,44 +13,44 @@ __all__ = ["Accepted", "Anchoring", "Answers", "Revoked", "polled"]
 
 
 def polled(operation: Operation) -> dict[str, Value]:
-    """What each node answered to a `poll`, or said in `statuses`."""
+    """Return the result of a `poll` or `statuses` operation as a dictionary by node."""
     assert isinstance(operation.result, tuple)
     return dict(operation.result)
 
 
-def _ended(scene: Scene, function: str) -> Iterator[Operation]:
+def _successful_calls(scene: Scene, function: str) -> Iterator[Operation]:
     return (one for one in scene.operations if one.function == function and one.ok and one.invoked > scene.since)
 
 
 class Answers(msgspec.Struct, frozen=True):
-    """Every struck node answers a request with this word, and does not let its client wait."""
+    """A sign that every node hit by the fault promptly answers a poll with `word`."""
 
     word: str
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first poll in which all of them do."""
-        for one in _ended(scene, "poll"):
+        """Return the first poll in which all of these nodes answered with `word`, or None."""
+        for one in _successful_calls(scene, "poll"):
             said = polled(one)
             if scene.struck and all(said.get(host) == self.word for host in scene.struck):
                 return Sighting(scene.ends[one.id], one.completed_at or 0.0, f"{' '.join(scene.struck)} answer {self.word}")
         return None
 
     def instead(self, scene: Scene) -> str:
-        """What they answered to the first poll."""
-        for one in _ended(scene, "poll"):
+        """Describe these nodes' answers to the first poll."""
+        for one in _successful_calls(scene, "poll"):
             said = polled(one)
             return "; ".join(f"{host} answered {said.get(host)}" for host in scene.struck)
         return "nobody was asked"
 
 
 class Anchoring(msgspec.Struct, frozen=True):
-    """Some node has documents that wait to be anchored, or, if not `waiting`, none has any more."""
+    """A sign that some node has unanchored documents or, if `waiting` is False, that no node has any."""
 
     waiting: bool
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first look at which it is so."""
-        for one in _ended(scene, "statuses"):
+        """Return the first `statuses` call that shows this state, or None."""
+        for one in _successful_calls(scene, "statuses"):
             numbers = _unanchored(one)
             if numbers and (max(numbers) > 0) is self.waiting:
                 said = f"{max(numbers)} documents wait to be anchored" if self.waiting else "every document is anchored"
@@ -58,8 +58,8 @@ class Anchoring(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:
-        """The numbers at each look."""
-        looks = ", ".join(str(max(_unanchored(one), default=0)) for one in _ended(scene, "statuses"))
+        """Describe the number of unanchored documents at each `statuses` call."""
+        looks = ", ".join(str(max(_unanchored(one), default=0)) for one in _successful_calls(scene, "statuses"))
         return f"waiting to be anchored: {looks or 'nobody looked'}"
 
 
@@ -69,12 +69,12 @@ def _unanchored(operation: Operation) -> list[int]:
 
 
 class Revoked(msgspec.Struct, frozen=True):
-    """Some node says that a key is revoked."""
+    """A sign that a node reports the revocation of `key`."""
 
     key: str
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first that does."""
+        """Return the first such report, or None."""
         for event in scene.events:
             said = event.values.get("revoked") if isinstance(event, Observe) else None
             if isinstance(event, Observe) and isinstance(said, tuple) and said[0] == self.key:
@@ -82,17 +82,17 @@ class Revoked(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:  # noqa: ARG002  # the interface of signs
-        """Nothing was."""
+        """Return the message to show if the key was never revoked."""
         return f"the key {self.key} signed on"
 
 
 class Accepted(msgspec.Struct, frozen=True):
-    """Some node accepts a document that is signed with a key."""
+    """A sign that a node accepts a document signed with `key`."""
 
     key: str
 
     def find(self, scene: Scene) -> Sighting | None:
-        """The first that does."""
+        """Return the first such acceptance, or None."""
         for event in scene.events:
             said = event.values.get("accepted") if isinstance(event, Observe) else None
             if isinstance(event, Observe) and isinstance(said, tuple) and said[2] == self.key:
@@ -100,5 +100,5 @@ class Accepted(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:  # noqa: ARG002  # the interface of signs
-        """Nothing was."""
+        """Return the message to show if the key signed nothing."""
         return f"no document was signed with {self.key}"
