@@ -102,7 +102,7 @@ def _check(file: BinaryIO) -> int:
         if head.startswith(FAMILY) and head[len(FAMILY) :].strip().isdigit():
             version = head[len(FAMILY) :].decode().strip()
             raise ValueError(f"this checkpoint has version {version}, and this program reads version {VERSION}: use a newer program")
-        raise ValueError("this is no checkpoint of CivicTrust")
+        raise ValueError("this is not a CivicTrust checkpoint")
     size = file.seek(0, SEEK_END)
     parts = size - CHECKSUM - LENGTH
     file.seek(max(parts, 0))
@@ -114,7 +114,7 @@ def _check(file: BinaryIO) -> int:
         checksum.update(block)
         left -= len(block)
     if checksum.digest() != file.read(CHECKSUM):
-        raise ValueError("the checkpoint is damaged: its checksum does not fit; take another copy")
+        raise ValueError("the checkpoint is damaged: its checksum does not match; take another copy")
     return parts
 
 
@@ -158,7 +158,7 @@ def check_state(checkpoint: Checkpoint, ledger: Ledger) -> str | None:
         return None
     return (
         f"the restored state has hash {ledger.state_hash} at log index {ledger.index}, "
-        f"and the checkpoint {checkpoint.state_hash} at {checkpoint.index}"
+        f"but the checkpoint has hash {checkpoint.state_hash} at {checkpoint.index}"
     )
 
 

@@ -223,7 +223,7 @@ def canonical_text(data: bytes) -> str:
     try:
         return rfc8785.dumps(value).decode()
     except rfc8785.CanonicalizationError as error:
-        raise ValueError("the document has half a character: an escape \\ud800 to \\udfff without its other half") from error
+        raise ValueError("the document has an unpaired surrogate: an escape \\ud800 to \\udfff without its other half") from error
 
 
 def _depth(text: str) -> int:

@@ -88,7 +88,7 @@ class _RevocationMonitor:
         if not self.revoked:
             return Verdict(self.name, Status.VALID, "no key was revoked")
         keys = ", ".join(sorted(self.revoked))
-        return Verdict(self.name, Status.VALID, f"{keys} revoked, and nothing signed with it was accepted at a later place in the log")
+        return Verdict(self.name, Status.VALID, f"{keys} revoked, and no later log entry signed with a revoked key was accepted")
 
 
 @dataclass(frozen=True)
@@ -130,7 +130,7 @@ class _AcknowledgedRevocations:
             if revocation not in self.logged:
                 assert isinstance(revocation, tuple)
                 key, index = revocation
-                reason = f"{event.host} was told that the key {key} is revoked at log index {index}, and no node has told of such an entry"
+                reason = f"{event.host} was told that the key {key} is revoked at log index {index}, but no node logged that revocation"
                 lines = [f"{event.time:.3f} s   {event.host} is told of the revocation"]
                 for other, node in self.logged.items():
                     if isinstance(other, tuple) and other[0] == key:
@@ -195,12 +195,12 @@ class _IndexMonitor:
             return None
         lines = [
             f"{accepted.time:.3f} s   {accepted.host} accepts request {request} at log index {index}",
-            f"{answer.time:.3f} s   {answer.process} is told that request {request} stands at {answer.result}",
+            f"{answer.time:.3f} s   {answer.process} is told that request {request} is at index {answer.result}",
         ]
         if answer.index < accepted.index:
             lines.reverse()
         evidence = Evidence("wrong-index", (*lines,), (answer.operation,), (accepted.index, answer.index), (accepted.host,))
-        reported = f"{answer.process} was told that request {request} stands at log index {answer.result}"
+        reported = f"{answer.process} was told that request {request} is at log index {answer.result}"
         reason = f"{reported}, and {accepted.host} accepted it at {index}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
@@ -263,7 +263,7 @@ class _DamageMonitor:
         damaged = event.values["damaged"]
         assert isinstance(damaged, tuple)
         file, problem = damaged
-        reason = f"{event.host} could not use {str(file)[:20]}, though no fault had damaged what was durable"
+        reason = f"{event.host} could not use {str(file)[:20]}, though no fault had corrupted durable data"
         evidence = Evidence("damaged-file", (str(problem),), (), (event.index,), (event.host,))
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
@@ -321,7 +321,7 @@ class _AnchoredMonitor:
         if not missing:
             return Verdict(self.name, Status.VALID, f"all {len(self.issued)} documents have their leaf")
         digest, event = next(iter(missing.items()))
-        reason = f"{len(missing)} of {len(self.issued)} issued documents have no leaf in the transparency log, {digest[:8]} for one"
+        reason = f"{len(missing)} of {len(self.issued)} issued documents have no leaf in the transparency log, such as {digest[:8]}"
         lines = (f"{event.time:.3f} s   {event.host} accepts document {digest[:8]}",)
         return Verdict(self.name, Status.INVALID, reason, Evidence("not-anchored", lines, (), (event.index,), (event.host, self.log)))
 
@@ -364,10 +364,10 @@ class _ModeMonitor:
             mode = event.values["mode"]
             if mode in TEMPORARY_MODES:
                 reason = f"{host} has been in the mode {mode} since {event.time:.3f} s, though all faults have ended"
-                lines = (f"{event.time:.3f} s   {host} tells its mode: {mode}",)
+                lines = (f"{event.time:.3f} s   {host} reports its mode: {mode}",)
                 return Verdict(self.name, Status.INVALID, reason, Evidence("mode", lines, (), (event.index,), (host,)))
         others = {host: event.values["mode"] for host, event in self.reported.items() if event.values["mode"] != "normal"}
-        lasting = "; ".join(f"{host} is in the mode {mode}, which lasts until somebody mends it" for host, mode in others.items())
+        lasting = "; ".join(f"{host} is in the mode {mode}, which lasts until it is repaired" for host, mode in others.items())
         return Verdict(self.name, Status.VALID, lasting or "no node refuses to work")
 
 
@@ -469,7 +469,7 @@ class _StoredMonitor(_InventoryMonitor):
     accepted: dict[Value, tuple[Value, str]] = field(default_factory=dict)
     """The log index of each digest and the first node that accepted it."""
 
-    valid_reason = "a majority of the nodes stores each document that a log speaks of"
+    valid_reason = "a majority of the nodes stores each logged document"
     kinds = (Observe, Invoke, Complete)
     observations = ("role", "accepted", "absent")
 
@@ -493,7 +493,7 @@ class _StoredMonitor(_InventoryMonitor):
                 index, host = self.accepted.get(digest, (None, ""))
                 logged = "" if index is None else f", which {host} accepted at log index {index}"
                 reason = f"{len(without)} of {len(self.nodes)} nodes lack document {str(digest)[:8]}{logged}: {', '.join(without)}"
-                lines = (f"{event.time:.3f} s   {event.host} tells that it lacks it",)
+                lines = (f"{event.time:.3f} s   {event.host} reports that it lacks the document",)
                 return Verdict(self.name, Status.INVALID, reason, Evidence("log-without-document", lines, (), (event.index,), without))
         return None
 
@@ -530,7 +530,7 @@ class _CopiesMonitor(_InventoryMonitor):
     corrupted: str = ""
     """The kind of the first corrupting fault, or ""."""
 
-    valid_reason = "each node stores the documents that its log speaks of"
+    valid_reason = "each node stores every document in its log"
     kinds = (Incident, Invoke, Complete)
 
     def feed(self, event: Event) -> Verdict | None:

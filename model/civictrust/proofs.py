@@ -12,7 +12,7 @@ from .document import DocumentVerdict
 __all__ = ["FORGED", "ForgedIsSuspect", "Proof", "ReceiptsVerify"]
 
 PROBLEMS = {
-    "checkpoint": "its checkpoint is none that the log has signed",
+    "checkpoint": "its checkpoint is not signed by the log",
     "inclusion": "its proof does not lead to the root of its checkpoint",
     "hash": "it is for another document",
 }
@@ -104,7 +104,7 @@ class _Monitor:
 
 
 class _ReceiptsMonitor(_Monitor):
-    valid_reason = "and no receipt that was looked at is wrong"
+    valid_reason = "and no sampled receipt is invalid"
 
     def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:  # noqa: ARG002  # part of the interface
         problem = PROBLEMS.get(proof.problem, proof.problem)
@@ -112,10 +112,10 @@ class _ReceiptsMonitor(_Monitor):
 
 
 class _ForgedMonitor(_Monitor):
-    valid_reason = "and none that a thief had issued is valid after his key was replaced"
+    valid_reason = "and no forgery is valid after the stolen key was replaced"
 
     def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
         if proof.key not in replaced or proof.verdict == DocumentVerdict.SUSPECT or not proof.request.startswith(FORGED):
             return None
-        reason = f"the thief of the key {proof.key} had {proof.request} issued, and it is {proof.verdict} after the key was replaced"
+        reason = f"{proof.request} was forged with the key {proof.key}, but it is {proof.verdict} after the key was replaced"
         return "forged-is-valid", reason

@@ -106,7 +106,7 @@ def make_bundle(signed: Signed, receipt: bytes, ledger: Ledger, keys: KeyRing) -
     """
     entry = ledger.entry(signed.digest)
     if entry is None:
-        raise ValueError(f"document {signed.digest[:16]} has no place in the log, so there is nothing to prove")
+        raise ValueError(f"document {signed.digest[:16]} is not in the log, so it has no bundle")
     issuer = signed.document.issuer
     periods = tuple(
         _Period(key.key, key.public.hex(), key.start, key.end, ledger.revocations.get(key.key), ledger.suspect_since(key.key))
@@ -164,16 +164,16 @@ def _parse(data: bytes) -> _Bundle | Verification:
             return _unreadable(f"it has {len(data):,} bytes, and a bundle has at most {MAX_BUNDLE:,}")
         fields = json.loads(data.decode())
         if not isinstance(fields, dict) or fields.get("format") != FORMAT:
-            return _unreadable(f"it does not say that its format is {FORMAT}")
+            return _unreadable(f"its format is not {FORMAT}")
         if fields.get("version") != VERSION:
             return _unreadable(f"its version is {fields.get('version')!r:.20}, and this program reads version {VERSION}")
         bundle = msgspec.convert(fields, _Bundle)
         if _encode(bundle) != data:
-            return _unreadable("it was changed after it was written: it is no canonical JSON")
+            return _unreadable("it was changed after it was written: it is not canonical JSON")
     except UnicodeDecodeError as error:
         return _unreadable(f"byte {error.start} is not UTF-8")
     except json.JSONDecodeError as error:
-        return _unreadable(f"it is no JSON from character {error.pos} on; it may have been cut off")
+        return _unreadable(f"it is not valid JSON at character {error.pos}; it may have been cut off")
     except RecursionError:
         return _unreadable("it is nested too deeply")
     except ValueError as error:  # from msgspec, rfc8785 or number parsing
@@ -182,7 +182,7 @@ def _parse(data: bytes) -> _Bundle | Verification:
 
 
 def _unreadable(why: str) -> Verification:
-    return Verification(DocumentVerdict.INVALID_PROOF, f"this is no bundle that can be verified: {why}", "bundle")
+    return Verification(DocumentVerdict.INVALID_PROOF, f"this is not a valid bundle: {why}", "bundle")
 
 
 def _verify(bundle: _Bundle, trust: Trust, strictest: Mapping[str, _Period]) -> Verification:
@@ -220,14 +220,14 @@ def _check_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping
     # An issuer registered after `init` is not in `trust`.  The registrar vouches for its first key, as for every later key.
     registered_later = bool(periods) and periods[0].start > 0
     if document.issuer not in trust.issuers and not registered_later:
-        return invalid, f"nothing is known here of an issuer {document.issuer}"
+        return invalid, f"the issuer {document.issuer} is not among the trusted issuers"
     if not _is_registered(bundle, trust):
-        return invalid, "what the bundle says about keys is not signed by the cluster's registrar"
+        return invalid, "the bundle's key register is not signed by the cluster's registrar"
     if (register.issuer, register.digest) != (document.issuer, digest):
-        return invalid, "what the bundle says about keys belongs to another document"
+        return invalid, "the bundle's key register belongs to another document"
     first = trust.issuers.get(document.issuer)
     if not periods or (first is not None and periods[0].public != first.hex()):
-        return invalid, f"the keys in the bundle are not those of the {document.issuer} that is known here"
+        return invalid, f"the bundle's keys do not match the trusted key of {document.issuer}"
     key = next((period for period in periods if period.key == document.signer), None)
     if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _decode_hex(bundle.signature)):
         return invalid, f"the signature is not by the key {document.signer} of {document.issuer}"
@@ -242,11 +242,11 @@ def _is_registered(bundle: _Bundle, trust: Trust) -> bool:
 def _verdict_at(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
     """Return the verdict and the reason for a correctly signed document at log index `place`."""
     if key.revoked is not None and place > key.revoked:
-        return DocumentVerdict.REVOKED, f"the key {key.key} was revoked at log index {key.revoked}, before the document's place {place}"
+        return DocumentVerdict.REVOKED, f"the key {key.key} was revoked at log index {key.revoked}, before the document at index {place}"
     if not key.start <= place or (key.end is not None and place >= key.end):
-        return DocumentVerdict.INVALID_SIGNATURE, f"the key {key.key} did not count at log index {place}"
+        return DocumentVerdict.INVALID_SIGNATURE, f"the key {key.key} was not valid at log index {place}"
     if key.suspect is not None and place >= key.suspect:
-        return DocumentVerdict.SUSPECT, f"the key {key.key} was stolen by log index {key.suspect}, and the document stands at {place}"
+        return DocumentVerdict.SUSPECT, f"issued at log index {place}, when the key {key.key} may already have been stolen"
     return DocumentVerdict.VALID, f"signed with the key {key.key}, at log index {place}"
 
 
@@ -273,7 +273,7 @@ def verify_stored(signed: Signed, ledger: Ledger) -> Verification:
     entry = ledger.entry(signed.digest)
     failed = ""
     if signed.digest != digest_of(document):
-        verdict, failed, reason = DocumentVerdict.INVALID_PROOF, "hash", f"it is stored as {signed.digest[:16]} and is another document"
+        verdict, failed, reason = DocumentVerdict.INVALID_PROOF, "hash", f"its content does not match its digest {signed.digest[:16]}"
     elif key is None or key.issuer != document.issuer or not verify(key.public, bytes.fromhex(signed.digest), signed.signature):
         verdict, failed = DocumentVerdict.INVALID_SIGNATURE, "issuer"
         reason = f"the signature is not by the key {document.signer} of {document.issuer}"
@@ -281,7 +281,7 @@ def verify_stored(signed: Signed, ledger: Ledger) -> Verification:
         verdict, reason = ledger.verdict(entry), f"signed with the key {key.key}, at log index {entry.index}"
     elif key.key in ledger.revocations:
         verdict, failed = DocumentVerdict.REVOKED, "issuer"
-        reason = f"the key {key.key} is revoked, and the document has no place in the log"
+        reason = f"the key {key.key} is revoked, and the document is not in the log"
     else:
         verdict, reason = DocumentVerdict.VALID, f"signed with the key {key.key}, and not issued yet"
     return Verification(verdict, reason, failed, document.request, signed.digest)

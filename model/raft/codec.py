@@ -139,5 +139,5 @@ def decode_message(data: bytes, decode: Decode = decode_value) -> RaftMessage:
             head = wire.term, wire.previous, wire.previous_term, wire.commit, wire.round
             return Append(*head, tuple(load_entry(entry, decode) for entry in wire.entries))
     except (ValueError, RecursionError) as error:
-        raise ValueError(f"these {len(data)} bytes are no message of Raft: {error}") from error
+        raise ValueError(f"these {len(data)} bytes are not a Raft message: {error}") from error
     return _MESSAGES[type(wire)](*msgspec.structs.astuple(wire))

@@ -70,7 +70,7 @@ class VerifierKey(msgspec.Struct, frozen=True):
         """
         parts = text.split("+", 2)
         if len(parts) != 3:
-            raise NoteError(f"{text[:80]!r} is no verifier key: write it as name+id+key")
+            raise NoteError(f"{text[:80]!r} is not a verifier key: write it as name+id+key")
         name, key_id, material = parts
         data = decode_base64(material, f"the verifier key of {name}")
         if data[:1] != ED25519:
@@ -164,22 +164,22 @@ def decode_base64(text: str, what: str) -> bytes:
 def _parse_signature(line: str) -> NoteSignature:
     name, space, encoded = line.removeprefix(_DASH).partition(" ")
     if not line.startswith(_DASH) or not space:
-        raise NoteError(f"a signature line is a dash (U+2014), a name and a signature, and this is none: {line[:80]!r}")
+        raise NoteError(f"a signature line is a dash (U+2014), a name and a signature, but this line is: {line[:80]!r}")
     _check_name(name)
     data = decode_base64(encoded, f"the signature by {name}")
     if len(data) <= KEY_ID_SIZE:
-        raise NoteError(f"the signature by {name} has {len(data)} bytes: four of them name the key, and none are left")
+        raise NoteError(f"the signature by {name} has {len(data)} bytes: too few for a four-byte key id and a signature")
     return NoteSignature(name, data[:KEY_ID_SIZE], data[KEY_ID_SIZE:])
 
 
 def _check_name(name: str) -> None:
     if not name or "+" in name or any(map(str.isspace, name)) or _CONTROL.search(name) or not _encodable(name):
-        raise NoteError(f"{name[:80]!r} cannot be the name of a key: it is not empty and has neither spaces nor a plus sign")
+        raise NoteError(f"{name[:80]!r} cannot be the name of a key: a name must be non-empty, without spaces or plus signs")
 
 
 def _check_text(text: str) -> None:
     if len(text) > MAX_SIZE:
-        raise NoteError(f"a note of {len(text)} characters is not read: the longest has {MAX_SIZE}")
+        raise NoteError(f"a note of {len(text)} characters is too long: the limit is {MAX_SIZE}")
     found = _CONTROL.search(text)
     if found:
         raise NoteError(f"a note has no control characters but newlines, and this has {found.group()!r} at character {found.start()}")

@@ -30,17 +30,17 @@ def run(options: Namespace) -> int:
         pattern = next((node for name, node in found.items() if name != LOG), None)
         fresh = [name for name in changes if name != LOG and name not in cluster.nodes]
         if pattern is None and fresh:
-            raise BadInputError(f"{options.cluster} has no node's folder to take {fresh[0]}'s secrets from: do this where there is one")
+            raise BadInputError(f"{options.cluster} has no node folder to copy {fresh[0]}'s secrets from; run this in one that has")
         for name in fresh:
             assert pattern is not None
             found[name] = msgspec.structs.replace(pattern, name=name)
         for name, node in found.items():
-            write(options.cluster / name / NODE, _with_addresses(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes))
-        cluster = _with_addresses(cluster, changes)
+            write(options.cluster / name / NODE, _readdress(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes))
+        cluster = _readdress(cluster, changes)
         write(options.cluster / CLUSTER, cluster)
     addresses = {**cluster.nodes, LOG: cluster.log}
     text = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
-    show(options, {"addresses": addresses}, f"{text}\nstart each process anew, one after the other" if changes else text)
+    show(options, {"addresses": addresses}, f"{text}\nrestart the processes one at a time" if changes else text)
     return GOOD
 
 
@@ -51,7 +51,7 @@ def _refuse_shared(addresses: Mapping[str, str]) -> None:
             raise BadInputError(f"nothing was changed: {owners[address]} and {name} would both listen at {address}; choose another port")
 
 
-def _with_addresses(file: Kind, changes: Mapping[str, str]) -> Kind:
+def _readdress(file: Kind, changes: Mapping[str, str]) -> Kind:
     nodes = {name: address for name, address in changes.items() if name != LOG}
     return msgspec.structs.replace(file, nodes={**file.nodes, **nodes}, log=changes.get(LOG, file.log))
 
@@ -59,5 +59,5 @@ def _with_addresses(file: Kind, changes: Mapping[str, str]) -> Kind:
 def _parse(change: str) -> tuple[str, str]:
     name, equals, address = change.partition("=")
     if not equals or not name.isidentifier():
-        raise BadInputError(f"{change!r} is no change: write NAME=HOST:PORT, for example n2=10.0.0.2:7102")
+        raise BadInputError(f"{change!r} is not an address change: write NAME=HOST:PORT, for example n2=10.0.0.2:7102")
     return name, str(parse_address(address))

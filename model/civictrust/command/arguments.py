@@ -13,7 +13,7 @@ __all__ = ["BAD_INPUT", "FAILED", "GOOD", "INTERRUPTED", "UNKNOWN", "parse"]
 
 GOOD, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED = 0, 1, 2, 3, 130
 
-_CODES = "exit codes: 0 good, 1 something does not hold, 2 nobody could say in time, 3 bad input or usage, 130 interrupted"
+_CODES = "exit codes: 0 success, 1 a check failed, 2 no answer in time, 3 bad input or usage, 130 interrupted"
 _ENVIRONMENT = "CIVICTRUST_CLUSTER"
 _PROCESS = "a process's folder, or its name in the cluster's folder: n1, n2, log"
 
@@ -42,28 +42,28 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         _add_common_options(command, asks=asks)
         return command
 
-    _init(add("init", "make a cluster's folders, keys and configuration", asks=False))
+    _init(add("init", "create a cluster's folders, keys and configuration", asks=False))
     _serve(add("serve", "run one process of the cluster"))
-    stop = add("stop", "end a process that was started on this machine")
+    stop = add("stop", "stop a process that runs on this machine")
     stop.add_argument("process", metavar="PROCESS", help=_PROCESS)
-    stop.add_argument("--force", action="store_true", help="send SIGKILL, which ends a hung process too; no data is lost")
-    _issue(add("issue", "have a document issued"))
-    _verify(add("verify", "verify documents: of the cluster, or offline bundles of them"))
-    status = add("status", "show every process: role, mode, log, and whom it hears")
-    status.add_argument("--settled", action="store_true", help="give a cluster that has just changed up to 15 s to be well")
+    stop.add_argument("--force", action="store_true", help="send SIGKILL, to stop a hung process; acknowledged data is kept")
+    _issue(add("issue", "issue a document"))
+    _verify(add("verify", "verify documents in the cluster, or saved bundles offline"))
+    status = add("status", "show each process's role, mode and connections, and list problems")
+    status.add_argument("--settled", action="store_true", help="wait up to 15 s for problems to clear, as after a restart")
     add("state-hash", "compare the state of all nodes")
-    _recover(add("recover", "bring issuances to an end that a crash left half done, on every node"))
+    _recover(add("recover", "complete or roll back issuances that a crash interrupted"))
     _checkpoint(add("checkpoint", "write the state and all documents to a file"))
-    _restore(add("restore", "begin a cluster anew from a checkpoint, and check it"))
-    _members(add("members", "list, add or remove the nodes that decide"))
+    _restore(add("restore", "check a checkpoint and rebuild the nodes' data from it"))
+    _members(add("members", "list, add or remove voting nodes"))
     address = add("address", "show or change where processes listen")
     address.add_argument(
-        "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name makes a new node's folder"
+        "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name creates a folder for a new node"
     )
     _keys(add("keys", "list, register, rotate or revoke issuers' keys"))
     documents = add("documents", "list documents with their time, subject and verdict")
-    documents.add_argument("--signed-by", type=_text, metavar="KEY", default="", help="only those that this key signed")
-    _reissue(add("reissue", "issue suspect documents again, with the issuer's present key"))
+    documents.add_argument("--signed-by", type=_text, metavar="KEY", default="", help="list only documents signed with KEY")
+    _reissue(add("reissue", "issue suspect documents again, with the issuer's active key"))
     options = parser.parse_args(arguments)
     if options.command is None:
         parser.error(f"a command is missing: {', '.join(commands.choices)}")
@@ -73,7 +73,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
 def _add_common_options(command: argparse.ArgumentParser, *, asks: bool, again: bool = False) -> None:
     """Add the shared options.  `again` omits their defaults, for a nested action that repeats its parent's options."""
     silent = argparse.SUPPRESS
-    command.add_argument("--json", action="store_true", default=silent if again else False, help="one JSON document on standard output")
+    command.add_argument("--json", action="store_true", default=silent if again else False, help="print the result as JSON")
     if asks:
         where = silent if again else Path(os.environ.get(_ENVIRONMENT) or ".")
         command.add_argument(
@@ -81,7 +81,7 @@ def _add_common_options(command: argparse.ArgumentParser, *, asks: bool, again: 
             type=Path,
             default=where,
             metavar="DIR",
-            help=f"the cluster's folder (default ${_ENVIRONMENT}, or the one you are in)",
+            help=f"the cluster's folder (default ${_ENVIRONMENT}, or the current folder)",
         )
         command.add_argument(
             "--timeout", type=_seconds, default=silent if again else 10.0, metavar="S", help="give up after S seconds (default 10)"
@@ -89,44 +89,44 @@ def _add_common_options(command: argparse.ArgumentParser, *, asks: bool, again: 
 
 
 def _init(command: argparse.ArgumentParser) -> None:
-    command.add_argument("folder", type=Path, metavar="DIR", help="a folder that is empty or not there")
+    command.add_argument("folder", type=Path, metavar="DIR", help="a new or empty folder")
     command.add_argument("--nodes", type=_nodes, default=3, metavar="N", help="how many nodes, 1 to 9 (default 3)")
     command.add_argument(
-        "--issuers", type=_names, default=("registry", "court"), metavar="NAMES", help="with commas (default registry,court)"
+        "--issuers", type=_names, default=("registry", "court"), metavar="NAMES", help="comma-separated (default registry,court)"
     )
     command.add_argument("--host", default="127.0.0.1", metavar="HOST", help="where all processes listen (default 127.0.0.1)")
     command.add_argument(
-        "--port", type=_port, default=7100, metavar="N", help="the log's port, the nodes' follow; 0 takes free ones (default 7100)"
+        "--port", type=_port, default=7100, metavar="N", help="first of consecutive ports; 0 picks free ports (default 7100)"
     )
 
 
 def _serve(command: argparse.ArgumentParser) -> None:
     command.add_argument("process", metavar="PROCESS", help=_PROCESS)
     command.add_argument(
-        "--memory", type=_megabytes, metavar="MB", help="refuse new documents when these would take more (default: no limit)"
+        "--memory", type=_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)"
     )
-    command.add_argument("--detach", action="store_true", help="return as soon as it serves; it writes to output.txt in its folder")
+    command.add_argument("--detach", action="store_true", help="run in the background and log to output.txt in its folder")
 
 
 def _issue(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
-    command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="what the document says, as a JSON object")
-    command.add_argument("--issuer", type=_text, metavar="NAME", help="whose document it is")
-    command.add_argument("--subject", type=_text, metavar="TEXT", help="what it says, as a line of text")
+    command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="a JSON object to use as the document's subject")
+    command.add_argument("--issuer", type=_text, metavar="NAME", help="the document's issuer")
+    command.add_argument("--subject", type=_text, metavar="TEXT", help="the document's subject, as text")
     command.add_argument(
         "--request",
         type=_text,
         metavar="NAME",
-        help="names the request: a repeat issues nothing new, and another document of that name is refused (default: a new name)",
+        help="a unique request name, which makes it safe to repeat the command (default: a random name)",
     )
 
 
 def _verify(command: argparse.ArgumentParser) -> None:
-    command.add_argument("requests", nargs="*", type=_text, metavar="REQUEST", help="the request of a document that the cluster issued")
+    command.add_argument("requests", nargs="*", type=_text, metavar="REQUEST", help="the request name of an issued document")
     command.add_argument(
-        "--bundle", action="append", type=Path, default=[], metavar="FILE", help="verify an offline bundle; asks no cluster"
+        "--bundle", action="append", type=Path, default=[], metavar="FILE", help="verify a saved bundle without the cluster"
     )
-    command.add_argument("--trust", type=Path, metavar="FILE", help="the cluster.json whose public keys to believe in")
+    command.add_argument("--trust", type=Path, metavar="FILE", help="the cluster.json whose public keys to trust")
     command.add_argument(
         "--save", type=Path, metavar="DIR", help="write the bundle of each REQUEST into this folder, to be verified offline"
     )
@@ -134,22 +134,22 @@ def _verify(command: argparse.ArgumentParser) -> None:
 
 def _recover(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
-    command.add_argument("--check-partial", action="store_true", help="look for partial issuances, which is all that there is to recover")
+    command.add_argument("--check-partial", action="store_true", help="look for partial issuances (always done, even without this)")
     command.add_argument(
         "--policy",
         choices=("complete", "rollback"),
         default="complete",
-        help="issue what was signed already (default), or abort what is not in the log",
+        help="complete partial issuances (default) or abort them",
     )
 
 
 def _checkpoint(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
-    command.add_argument("file", type=Path, metavar="FILE", help="where to")
+    command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to write")
 
 
 def _restore(command: argparse.ArgumentParser) -> None:
-    command.add_argument("file", type=Path, metavar="FILE", help="a checkpoint")
+    command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to restore")
 
 
 def _keys(command: argparse.ArgumentParser) -> None:
@@ -157,13 +157,13 @@ def _keys(command: argparse.ArgumentParser) -> None:
     shared = _Parser(add_help=False)
     # Options may also follow the action.  They have no default there, so they do not override options given before it.
     _add_common_options(shared, asks=True, again=True)
-    actions.add_parser("list", help="every key: whose it is, where it begins and ends in the log", parents=[shared], epilog=_CODES)
-    register = actions.add_parser("register", help="a key for an issuer that has none", parents=[shared], epilog=_CODES)
-    rotate = actions.add_parser("rotate", help="a new key in place of the present one", parents=[shared], epilog=_CODES)
+    actions.add_parser("list", help="list each key's issuer, status and range of log indices", parents=[shared], epilog=_CODES)
+    register = actions.add_parser("register", help="create a key for an issuer with no active key", parents=[shared], epilog=_CODES)
+    rotate = actions.add_parser("rotate", help="replace an issuer's active key with a new one", parents=[shared], epilog=_CODES)
     for new in (register, rotate):
         _add_key_option(new)
-        new.add_argument("issuer", type=_text, metavar="ISSUER", help="whose key it will be")
-        new.add_argument("--id", type=_text, metavar="NAME", help="the key's name; with it a repeat makes no second key")
+        new.add_argument("issuer", type=_text, metavar="ISSUER", help="the issuer that gets the key")
+        new.add_argument("--id", type=_text, metavar="NAME", help="the key's name, which makes it safe to repeat the command")
     rotate.add_argument(
         "--overlap",
         type=_duration,
@@ -171,9 +171,9 @@ def _keys(command: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="how long the old key still verifies: 24h (default), 3d; 0 ends it now",
     )
-    revoke = actions.add_parser("revoke", help="accept nothing any more that a key signs", parents=[shared], epilog=_CODES)
+    revoke = actions.add_parser("revoke", help="reject all further signatures by a key", parents=[shared], epilog=_CODES)
     _add_key_option(revoke)
-    revoke.add_argument("name", metavar="KEY", help="which key")
+    revoke.add_argument("name", metavar="KEY", help="the key to revoke")
     revoke.add_argument(
         "--since",
         metavar="TIME",
@@ -185,17 +185,17 @@ def _members(command: argparse.ArgumentParser) -> None:
     actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_Parser)
     shared = _Parser(add_help=False)
     _add_common_options(shared, asks=True, again=True)
-    actions.add_parser("list", help="the nodes that decide now", parents=[shared], epilog=_CODES)
-    for name, does in (("add", "let a node take part"), ("remove", "go on without a node")):
+    actions.add_parser("list", help="list the voting nodes", parents=[shared], epilog=_CODES)
+    for name, does in (("add", "add a voting node"), ("remove", "remove a voting node")):
         action = actions.add_parser(name, help=does, parents=[shared], epilog=_CODES)
         _add_key_option(action)
-        action.add_argument("node", metavar="NODE", help="which one")
+        action.add_argument("node", metavar="NODE", help="the node's name")
 
 
 def _reissue(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
-    command.add_argument("digests", nargs="*", type=_text, metavar="DIGEST", help="which documents (see `civictrust documents`)")
-    command.add_argument("--signed-by", type=_text, metavar="KEY", help="all suspect documents of this key")
+    command.add_argument("digests", nargs="*", type=_text, metavar="DIGEST", help="digests from `civictrust documents`")
+    command.add_argument("--signed-by", type=_text, metavar="KEY", help="reissue all suspect documents signed with KEY")
 
 
 def _add_key_option(command: argparse.ArgumentParser) -> None:
@@ -214,31 +214,31 @@ def _integer(text: str) -> int:
     try:
         return int(text)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is no whole number") from None
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number") from None
 
 
 def _nodes(text: str) -> int:
     if 1 <= _integer(text) <= 9:
         return int(text)
-    raise argparse.ArgumentTypeError(f"{text} nodes: 1 to 9 make sense")
+    raise argparse.ArgumentTypeError(f"a cluster has 1 to 9 nodes, not {text}")
 
 
 def _megabytes(text: str) -> int:
     if _integer(text) > 0:
         return int(text)
-    raise argparse.ArgumentTypeError(f"{text} is no positive number of megabytes")
+    raise argparse.ArgumentTypeError(f"{text} is not a positive number of megabytes")
 
 
 def _port(text: str) -> int:
     if 0 <= _integer(text) < 65536 - 10:
         return int(text)
-    raise argparse.ArgumentTypeError(f"{text} is no port with room for ten behind it")
+    raise argparse.ArgumentTypeError(f"the first port must be between 0 and 65525, not {text}")
 
 
 def _names(text: str) -> tuple[str, ...]:
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
-        raise argparse.ArgumentTypeError(f"{text!r} is no list of different names")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a comma-separated list of distinct names")
     if not text.isprintable():
         raise argparse.ArgumentTypeError(f"{text!r} contains a control character")
     return names
@@ -249,11 +249,11 @@ def _duration(text: str) -> float:
     with suppress(ValueError):
         if text == "0" or (unit and 0 <= float(text[:-1]) < 1e6):
             return float(text[:-1] or 0) * (unit or 0)
-    raise argparse.ArgumentTypeError(f"{text!r} is no duration: write 0, 15m, 24h or 3d")
+    raise argparse.ArgumentTypeError(f"{text!r} is not a duration: write 0, 15m, 24h or 3d")
 
 
 def _seconds(text: str) -> float:
     with suppress(ValueError):
         if 0 < float(text) < 1e6:
             return float(text)
-    raise argparse.ArgumentTypeError(f"{text} is no positive number of seconds")
+    raise argparse.ArgumentTypeError(f"{text} is not a positive number of seconds")

@@ -21,7 +21,7 @@ def run(options: Namespace) -> int:
     client = Client(options)
     kind, data = client.ask(("snapshot",), client.signer(), attempt=options.timeout)
     if kind != "snapshot" or not isinstance(data, bytes):
-        raise NobodyKnowsError(f"the cluster gives no checkpoint now: {data}")
+        raise NobodyKnowsError(f"the cluster could not take a checkpoint: {data}")
     issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
     ledger = Ledger.load(issuers, Snapshot.decode(data).data)
     checkpoint = Checkpoint.of(ledger, data, now())
@@ -41,5 +41,5 @@ def _documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
     digests = list(dict.fromkeys(entry.digest for entry in ledger.entries))
     for digest, content in zip(digests, client.read_contents(digests), strict=True):
         if content is None:
-            raise NobodyKnowsError(f"no node that answers has document {digest[:16]}: start all nodes, see civictrust status")
+            raise NobodyKnowsError(f"no reachable node has document {digest[:16]}: start all nodes, see civictrust status")
         yield content

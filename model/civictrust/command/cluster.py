@@ -76,7 +76,7 @@ class Client:
                     turn = names.index(leader)
                     continue
                 case ("redirect" | "retry" | "unreachable" | "refused" | "PARTITION_MINORITY" as why, *more):
-                    failures[name] = str(more[0]) if more and more[0] else _DEFAULT_REASONS.get(why, why)
+                    failures[name] = str(more[0]) if more and more[0] else _REASONS.get(why, why)
                 case tuple():
                     return reply
                 case _:
@@ -85,7 +85,7 @@ class Client:
             if not turn % len(names):
                 sleep(PAUSE)
         details = "; ".join(f"{name}: {why}" for name, why in failures.items())
-        raise NobodyKnowsError(f"no node answered for the cluster within {self._timeout:g} s ({details}); see civictrust status")
+        raise NobodyKnowsError(f"the cluster gave no final answer within {self._timeout:g} s ({details}); see civictrust status")
 
     def ask_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
         """Send a request and return the rows of the reply as dictionaries with the keys `fields`.
@@ -95,7 +95,7 @@ class Client:
         """
         answer = self.ask(body)
         if answer[:1] == ("rejected",):
-            raise NobodyKnowsError(f"the leader does not know the request {body[0]!r}: upgrade all nodes, see civictrust status")
+            raise NobodyKnowsError(f"the leader does not support the request {body[0]!r}: upgrade all nodes, see civictrust status")
         return rows_of(answer, fields)
 
     def ask_each(self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL) -> Asked:
@@ -140,4 +140,4 @@ class Client:
             sleep(PAUSE)
 
 
-_DEFAULT_REASONS = {"redirect": "knows no leader", "retry": "could not say what became of it", "PARTITION_MINORITY": "is cut off from the majority"}
+_REASONS = {"redirect": "knows no leader", "retry": "does not know the outcome", "PARTITION_MINORITY": "is cut off from the majority"}

@@ -36,7 +36,7 @@ def _check_key(client: Client, key: str) -> None:
     if key:
         known = [str(row["key"]) for row in client.ask_rows(("keys",), ("key",))]
         if key not in known:
-            raise BadInputError(f"there is no key {key!r}; there are {', '.join(known)}")
+            raise BadInputError(f"there is no key {key!r}; the keys are {', '.join(known)}")
 
 
 def run(options: Namespace) -> int:
@@ -56,10 +56,10 @@ def run(options: Namespace) -> int:
         document["subject"] = stored.subject if stored is not None and options.json else None  # the table needs only shortened subjects
         # The verdict comes last, so that a crafted subject cannot be mistaken for it.
         rows.append([*(document[field] for field in FIELDS[:4]), document["time"] or "-", subject, document["verdict"]])
-    lines = table(("REQUEST", "KEY", "DIGEST", "INDEX", "TIME", "SUBJECT", "VERDICT"), rows).split("\n") if rows else ["there are none"]
+    lines = table(("REQUEST", "KEY", "DIGEST", "INDEX", "TIME", "SUBJECT", "VERDICT"), rows).split("\n") if rows else ["no documents"]
     unavailable = sum(document["issuer"] is None for document in documents)
     if unavailable:
-        lines.append(f"no node that answers has the content of {count(unavailable, 'document')}; see civictrust status")
+        lines.append(f"no reachable node has the content of {count(unavailable, 'document')}; see civictrust status")
     show(options, {"documents": documents}, lines)
     return UNKNOWN if unavailable else GOOD
 

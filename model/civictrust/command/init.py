@@ -27,7 +27,7 @@ def run(options: Namespace) -> int:
     """Create the cluster's files and print its addresses."""
     folder = options.folder
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise BadInputError(f"there is something in {folder} already: a new cluster needs a folder of its own")
+        raise BadInputError(f"{folder} is not an empty folder: choose a new or empty one")
     names = [f"n{number}" for number in range(1, options.nodes + 1)]
     addresses = {name: str(Address(options.host, port)) for name, port in zip((LOG, *names), _ports(options), strict=True)}
     nodes = {name: addresses[name] for name in names}
@@ -57,9 +57,8 @@ def run(options: Namespace) -> int:
     registrar = keys.registrar_public.hex()
     write(folder / CLUSTER, Cluster(cluster.hex()[:16], nodes, addresses[LOG], log_key, registrar, public))
     listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
-    show(
-        options, {"folder": str(folder), "addresses": addresses}, f"{listing}\nnext: civictrust serve {folder / LOG}, and so for each of these"
-    )
+    hint = f"next: civictrust serve {folder / LOG}, then the same for each node"
+    show(options, {"folder": str(folder), "addresses": addresses}, f"{listing}\n{hint}")
     return 0
 
 
@@ -77,7 +76,7 @@ def _ports(options: Namespace) -> list[int]:
                 attempt.bind((options.host, port))
             except OSError as error:
                 if error.errno not in (EADDRINUSE, EACCES):
-                    raise BadInputError(f"nothing can listen at {options.host}: {error.strerror or error}") from None
+                    raise BadInputError(f"cannot listen at {options.host}: {error.strerror or error}") from None
                 continue
         if port not in ports:
             ports.append(port)

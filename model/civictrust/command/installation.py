@@ -146,12 +146,12 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         with path.open("rb") as file:
             data = file.read(LONGEST)
     except OSError as error:
-        advice = "" if os.path.lexists(path) else "; civictrust init makes a cluster, and --cluster says where one is"
+        advice = "" if os.path.lexists(path) else "; civictrust init creates a cluster, and --cluster selects an existing one"
         raise BadInputError(f"{path} cannot be read: {error.strerror}{advice}") from None
     try:
         whole = msgspec.json.decode(data, type=dict[str, msgspec.Raw | object])
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        raise BadInputError(f"{path} is damaged: it is no JSON object; restore it from a copy") from None
+        raise BadInputError(f"{path} is damaged: it is not a JSON object; restore it from a copy") from None
     form = str(whole.get("format", ""))
     family, _, version = form.partition("/")
     checksum = whole.pop("checksum", None)
@@ -159,14 +159,14 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         advice = "restore it, or change addresses with civictrust address" if what in ("cluster", "node") else "restore it from a copy"
         raise BadInputError(f"{path} is damaged or was edited: its checksum is wrong; {advice}")
     if family != f"civictrust.{what}":
-        raise BadInputError(f"{path} is no {what} file of civictrust, but {form[:40]!r}")
+        raise BadInputError(f"{path} is not a civictrust {what} file: its format is {form[:40]!r}")
     if version != str(VERSION):
         raise BadInputError(f"{path} was written by a newer civictrust (format {version[:10]}, this one reads {VERSION}): upgrade")
     del whole["format"]
     try:
         return msgspec.convert({"kind": what, **whole}, kind)
     except msgspec.ValidationError as error:
-        raise BadInputError(f"{path} makes no sense: {error}") from None
+        raise BadInputError(f"{path} has invalid contents: {error}") from None
 
 
 def _checksum(whole: Mapping[str, object]) -> str:
@@ -181,5 +181,5 @@ def parse_address(text: str) -> Address:
     """
     host, _, port = text.rpartition(":")
     if not host or not port.isdecimal() or not 0 < int(port) < 65536:
-        raise BadInputError(f"{text!r} is no address: HOST:PORT, for example 127.0.0.1:7101")
+        raise BadInputError(f"{text!r} is not an address: write HOST:PORT, for example 127.0.0.1:7101")
     return Address(host.removeprefix("[").removesuffix("]"), int(port))

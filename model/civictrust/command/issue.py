@@ -40,7 +40,7 @@ def run(options: Namespace) -> int:
             raise BadInputError(f"{request} was not issued: an earlier request of that name was aborted; choose another name")
         case (_, why):
             raise BadInputError(f"{request} was not issued: {why}")
-    raise NobodyKnowsError(f"the cluster answered in a way that this version does not know: {reply}")
+    raise NobodyKnowsError(f"this version does not understand the cluster's reply: {reply}")
 
 
 def _read(path: Path) -> str:
@@ -49,7 +49,7 @@ def _read(path: Path) -> str:
         data = file.read(MAX_TEXT + 1)
         size = os.fstat(file.fileno()).st_size
     if len(data) > MAX_TEXT:
-        raise BadInputError(f"{path} has {max(size, len(data)):,} bytes, and the longest document {MAX_TEXT:,}")
+        raise BadInputError(f"{path} has {max(size, len(data)):,} bytes, but a document may have at most {MAX_TEXT:,}")
     try:
         return canonical_text(data)
     except ValueError as error:

@@ -57,7 +57,7 @@ def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
             return index
         case (_, why):
             raise BadInputError(f"nothing was changed: {why}")
-    raise NobodyKnowsError(f"the cluster answered in a way that this version does not know: {reply}")
+    raise NobodyKnowsError(f"this version does not understand the cluster's reply: {reply}")
 
 
 # -- register and rotate ------------------------------------------------------------------------------
@@ -70,7 +70,7 @@ def _introduce(options: Namespace, client: Client) -> None:
     key = _next_name(keys, options.issuer) if options.id is None else options.id
     made = next((row for row in own if row["key"] == key and row["status"] == "active" and row["from"]), None)
     if made is not None and not _overlap_differs(options, client, own):
-        text = f"{options.issuer} signs with {key} from index {made['from']} on; it did so already, and no new key was made"
+        text = f"{options.issuer} signs with {key} from index {made['from']} on; that key already existed, so no new key was made"
         show(options, {"done": True, "key": key, "index": made["from"], "repeated": True}, [text])
         return
     overlap = (options.overlap,) if options.action == "rotate" else ()
@@ -109,7 +109,7 @@ def _revoke(options: Namespace, client: Client) -> None:
     since = None if options.since is None else _parse_since(options.since)
     keys = {str(row["key"]): row for row in _read_keys(client)}
     if options.name not in keys:
-        raise BadInputError(f"there is no key {options.name!r}; there are {', '.join(keys)}")
+        raise BadInputError(f"there is no key {options.name!r}; the keys are {', '.join(keys)}")
     before = _count_suspect(client, options.name)
     request = ("revoke", options.name, *(() if since is None else (since,)))
     index = _change(client, request, "the key may still sign: repeat the command")
@@ -131,7 +131,7 @@ def _revoke(options: Namespace, client: Client) -> None:
     lines += [f"{key} is in its overlap, so its signatures are still accepted; revoke it too if it may be stolen" for key in overlapping]
     issuer = str(own[0]["issuer"])
     if active is None:
-        lines.append(f"{issuer} has no active key and cannot issue until: civictrust keys register {shlex.quote(issuer)}")
+        lines.append(f"{issuer} has no active key and cannot issue; create one with: civictrust keys register {shlex.quote(issuer)}")
     else:
         lines.append(f"{issuer} signs with {active}; revoke it too if it may be stolen")
     facts = {"done": True, "key": options.name, "index": index, "suspect": suspect, "became_suspect": suspect - before}

@@ -20,9 +20,9 @@ def run(options: Namespace) -> int:
                 if facts.get("role") == "leader":
                     show(options, {"members": facts["members"]}, "\n".join(facts["members"]))
                     return GOOD
-        raise NobodyKnowsError("nobody leads, so nobody knows the members for certain; see civictrust status")
+        raise NobodyKnowsError("there is no leader, so the current members are unknown; see civictrust status")
     if options.node not in client.cluster.nodes:
-        raise BadInputError(f"there is no node {options.node!r}; civictrust address makes a new one")
+        raise BadInputError(f"there is no node {options.node!r}; create it with civictrust address NAME=HOST:PORT")
     match client.ask((f"{options.action}-member", options.node), client.signer(), attempt=options.timeout):
         case ("members", tuple(members)):
             show(options, {"done": True, "members": members}, f"the members are {', '.join(map(str, members))}")

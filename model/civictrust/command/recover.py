@@ -33,7 +33,7 @@ def run(options: Namespace) -> int:
     summary = (
         "no partial issuance is left"
         if whole
-        else "some nodes did not answer, or have partial issuances left: repeat this when all nodes serve"
+        else "some nodes did not answer or still have partial issuances: repeat this when all nodes are up"
     )
     show(options, {"whole": whole, "nodes": nodes}, f"{table(('NODE', 'COMPLETED', 'ROLLED BACK', 'ABORTED', 'LEFT'), rows)}\n{summary}")
     return GOOD if whole else UNKNOWN

@@ -14,7 +14,7 @@ from .output import show
 def run(options: Namespace) -> int:
     """Reissue the named documents, or all suspect documents of a key."""
     if bool(options.digests) == bool(options.signed_by):
-        raise BadInputError("say which documents: their digests, or --signed-by KEY for all suspect ones of a key")
+        raise BadInputError("give either document digests, or --signed-by KEY to reissue all of a key's suspect documents")
     client = Client(options)
     digests = options.digests
     if options.signed_by:

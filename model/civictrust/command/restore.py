@@ -39,7 +39,7 @@ def run(options: Namespace) -> int:
     folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}")) if path.parent.name != LOG]
     if not folders:
         raise BadInputError(
-            f"{options.cluster} has no node's folder: restore needs the folders that civictrust init made, without their data"
+            f"{options.cluster} has no node folder: restore needs the folders that civictrust init made, without their data"
         )
     nodes = [read(folder / NODE, Node) for folder in folders]
     recorded = read_revocations(options.cluster)
@@ -47,7 +47,7 @@ def run(options: Namespace) -> int:
         if background.holder(folder / LOCK) is not None:
             raise BadInputError(f"{folder.name} is running: stop all nodes before a restore")
         if (folder / DATA).exists() and any((folder / DATA).iterdir()):
-            raise BadInputError(f"{folder / DATA} has data already: a restore begins on empty disks; move it to a safe place first")
+            raise BadInputError(f"{folder / DATA} has data already: a restore needs empty data folders; move it to a safe place first")
     try:
         with options.file.open("rb") as file:
             checkpoint, documents = read_checkpoint(file)
@@ -80,9 +80,9 @@ def run(options: Namespace) -> int:
     lines = (
         f"{', '.join(folder.name for folder in folders)} have the state {checkpoint.state_hash} at index {checkpoint.index}",
         f"{standing.verified} documents verify: {standing.valid} valid, {standing.suspect} suspect, {standing.revoked} revoked",
-        f"{len(checkpoint.revocations)} revocations are there",
+        f"{len(checkpoint.revocations)} revocations are restored",
         f"WARNING: the checkpoint is from {written(checkpoint.time)}; {LOST}",
-        f"{REVOCATIONS} records {'these' if lost else 'none'} to repeat; it lacks any that were made elsewhere or by an earlier release",
+        f"{REVOCATIONS} lists {'these' if lost else 'no'} revocations to repeat; it omits any made elsewhere or by an earlier release",
         *(f"  {command}" for command in lost),
         "next: start all processes, repeat the revocations and rotations, then issue a document and verify it",
     )

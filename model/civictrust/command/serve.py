@@ -75,7 +75,7 @@ def _detach(node: Node, folder: Path, options: Namespace) -> None:
         until = time.monotonic() + options.timeout
         while not is_serving(node):
             if background.holder(folder / LOCK) != process:
-                raise UnhealthyError(f"{node.name} has just ended, which was process {process}; repeat the command")
+                raise UnhealthyError(f"{node.name} (process {process}) has just exited; repeat the command")
             if time.monotonic() > until:
                 raise UnhealthyError(
                     f"{node.name} is hung: process {process} runs, but has not answered at {node.listen} for {options.timeout:g} s; "
@@ -102,7 +102,7 @@ def folder_of(options: Namespace) -> Path:
         if (folder / NODE).exists():
             return folder
     raise BadInputError(
-        f"{options.process} is no folder of a process: there is no {NODE} in it, nor in {options.cluster / options.process}"
+        f"{options.process} is not a process folder: there is no {NODE} in it or in {options.cluster / options.process}"
     )
 
 

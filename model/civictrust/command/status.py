@@ -73,7 +73,8 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
             facts["mode"] = "starting"  # the process answers and its program does not yet
         elif status is not None:
             facts.update(_facts(status))
-    problems = [*_problems(reports), *_data_problems(reports), *_log_problems(client, reports), *_lost_revocations(client, reports, options.cluster)]
+    problems = [*_problems(reports), *_data_problems(reports), *_log_problems(client, reports)]
+    problems += _lost_revocations(client, reports, options.cluster)
     names = [*client.cluster.nodes]
     reachable = [name for name in names if reports[name]["serves"]]
     rows = [[name, *(_cell(reports[name], shown) for shown in SHOWN), " ".join(_heard(reports[name])) or "-"] for name in reachable]
@@ -131,7 +132,7 @@ def _problems(reports: dict[str, Facts]) -> list[str]:
             problems.append(f"{name} runs an earlier release: upgrade it before you revoke a key")
     leader = _leader(reports)
     if leader is None:
-        return [*problems, "nobody leads: no document can be issued now"]
+        return [*problems, "there is no leader: no document can be issued now"]
     members = reports[leader].get("members")
     assert isinstance(members, tuple)
     problems += [f"{name} runs, but is not a member" for name, facts in reports.items() if "role" in facts and name not in members]
@@ -159,7 +160,7 @@ def _log_problems(client: Client, reports: dict[str, Facts]) -> Iterator[str]:
     if failed := int(_number(reports[leader], "anchoring_failed")):
         yield f"{count(failed, 'document')} can never be verified: the transparency log gave a wrong receipt"
     if (seconds := _number(reports[leader], "anchoring_seconds")) > ANCHORING:
-        yield f"log has not anchored a document that was issued {seconds:.0f} s ago: check that it serves and that its disk has room"
+        yield f"log has not anchored a document that was issued {seconds:.0f} s ago: check that it is running and that its disk has room"
     ends = reports[leader].get("anchored_ends")
     if not isinstance(ends, tuple) or not ends or not reports[LOG]["serves"] or "mode" in reports[LOG]:
         return

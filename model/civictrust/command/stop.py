@@ -24,7 +24,7 @@ def run(options: Namespace) -> int:
         raise UnhealthyError(f"{error}; {advice}") from None
     if process is None and _serves_elsewhere(folder):
         raise UnhealthyError(f"{folder.name} still serves, from another folder or machine; run this command there")
-    message = f"{folder.name} did not run" if process is None else f"{folder.name} has ended, which was process {process}"
+    message = f"{folder.name} was not running" if process is None else f"{folder.name} has stopped (process {process})"
     show(options, {"name": folder.name, "process": process}, [message])
     return GOOD
 

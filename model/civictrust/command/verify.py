@@ -22,9 +22,9 @@ from .output import show
 def run(options: Namespace) -> int:
     """Verify the named requests and bundle files, and print their verdicts."""
     if not options.requests and not options.bundle:
-        raise BadInputError("say what to verify: the request of a document, or --bundle FILE")
+        raise BadInputError("nothing to verify: give a document's request name, or --bundle FILE")
     if options.save and not options.requests:
-        raise BadInputError("--save writes the bundles of documents that the cluster issued: name their requests")
+        raise BadInputError("--save needs the request names of the documents whose bundles to save")
     cluster = read(options.trust or options.cluster / CLUSTER, Cluster)
     trust = Trust(
         log=bytes.fromhex(cluster.log_key),
@@ -33,7 +33,7 @@ def run(options: Namespace) -> int:
     )
     # A list, because a file and a request may have the same name.
     bundles = [(str(path), _read(path)) for path in dict.fromkeys(options.bundle)]
-    notes = ["a bundle does not know of revocations after it was saved; verify its request to ask the cluster"] if bundles else []
+    notes = ["a saved bundle does not show later revocations; to check for them, verify the request name instead"] if bundles else []
     if options.requests:
         client = Client(options)
         for request in dict.fromkeys(options.requests):

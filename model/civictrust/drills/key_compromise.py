@@ -73,7 +73,7 @@ def _refused_after(issuer: str) -> Callable[[Record], str | None]:
         for one in record.history:
             accepted = one.values.get("accepted") if isinstance(one, Observe) else None
             if isinstance(accepted, tuple) and accepted[2] == issuer and accepted[0] > cut[1]:
-                return f"{one.host if isinstance(one, Observe) else ''} accepted {accepted[1]} at log index {accepted[0]}, behind {cut[1]}"
+                return f"{one.host if isinstance(one, Observe) else ''} accepted {accepted[1]} at log index {accepted[0]}, after {cut[1]}"
         return None
 
     return late
@@ -83,7 +83,7 @@ def _check_flagged(record: Record) -> str | None:
     """Return a failure message unless the stolen key has both valid and suspect documents."""
     rows = _count_verdicts(record)
     if rows is None:
-        return "the documents were not evaluated again"
+        return "the documents' verdicts could not be read"
     return None if rows.suspect and rows.valid else f"{rows.valid} are valid and {rows.suspect} suspect"
 
 

@@ -48,7 +48,7 @@ def unfinished(record: Record) -> str | None:
     """Return a failure message if a document is still pending or the final state is unknown."""
     found = documents_of(record)
     if found is None:
-        return "nobody could look at all nodes in the end"
+        return "the final audit or inventory did not succeed"
     return f"{found.pending} are pending" if found.pending else None
 
 

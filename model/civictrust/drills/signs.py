@@ -83,7 +83,7 @@ class Revoked(msgspec.Struct, frozen=True):
 
     def instead(self, scene: Scene) -> str:  # noqa: ARG002  # the interface of signs
         """Return the message to show if the key was never revoked."""
-        return f"the key {self.key} signed on"
+        return f"the key {self.key} was not revoked"
 
 
 class Accepted(msgspec.Struct, frozen=True):

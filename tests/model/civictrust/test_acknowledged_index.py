@@ -1,4 +1,4 @@
-"""What a client is told is compared with what the nodes did."""
+"""The index returned to a client is compared with the index that the nodes accepted."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ class Miscounting(CivicTrust):
             return kind, index - 1 if kind == "issued" else index
 
 
-def test_a_client_that_is_told_another_place_than_the_logs_is_noticed():
+def test_a_wrong_acknowledged_index_is_a_violation():
     record = run(Schedule("civictrust", seed=1, actions=(Call(1.0, "c1", "issue", {"document": 1, "issuer": "court"}),)), Miscounting)
     assert record.failure is not None
     assert record.failure.name == "OnePlacePerRequest"
     assert record.failure.evidence.kind == "wrong-index"
-    assert "c1 was told that request d1 stands at log index 1, and n3 accepted it at 2" in record.failure.reason
+    assert "c1 was told that request d1 is at log index 1, and n3 accepted it at 2" in record.failure.reason

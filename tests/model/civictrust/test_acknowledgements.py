@@ -13,7 +13,7 @@ from killpoint.sim.session import run
 
 @pytest.mark.parametrize("gap", [0.0, 0.5])
 @pytest.mark.parametrize(("owner", "acknowledged"), [("Ada", [True, True]), ("Bob", [False, True])])
-def test_of_two_requests_with_one_name_both_succeed_only_for_the_same_document(gap: float, owner: str, acknowledged: list[bool]) -> None:
+def test_a_reused_request_name_succeeds_only_for_the_same_document(gap: float, owner: str, acknowledged: list[bool]) -> None:
     first = Call(0.5, "c1", "claim", {"name": 1, "issuer": "registry", "owner": "Ada"})
     second = Call(0.5001 + gap, "c2", "claim", {"name": 1, "issuer": "registry", "owner": owner})
     record = run(Schedule("civictrust", 1, (first, second)), CivicTrust)
@@ -38,7 +38,7 @@ def test_a_revocation_that_leaves_the_key_active_is_a_violation() -> None:
     assert judged(KeyChangesHold(), ("revoke", None, Outcome.OK, change)).evidence.kind == "revocation-ignored"
 
 
-def test_the_time_of_a_theft_is_not_judged_after_a_clock_fault() -> None:
+def test_the_theft_time_is_not_checked_after_a_clock_fault() -> None:
     call = ("revoke", None, Outcome.OK, KeyChange("notary", "aa", (), 3600.0))
     assert judged(TheftIsInThePast(), "kill", call).status is Status.INVALID
     assert judged(TheftIsInThePast(), "clock-jump", call).reason == "0 calls of revoke were judged before the fault clock-jump"

@@ -37,7 +37,7 @@ CHECKPOINT = Checkpoint.of(LEDGER, LEDGER.snapshot(), 200.0)
 WHOLE = b"".join(checkpoint_parts(CHECKPOINT, CONTENTS))
 
 
-def test_a_checkpoint_comes_back_as_it_was_written() -> None:
+def test_a_checkpoint_round_trips() -> None:
     found, documents = read_checkpoint(BytesIO(WHOLE))
     assert found == CHECKPOINT
     assert list(documents) == CONTENTS
@@ -66,12 +66,12 @@ def test_one_wrong_bit_anywhere_is_found_before_anything_is_used() -> None:
     ("data", "why"),
     [
         (WHOLE.replace(b" 1\n", b" 2\n", 1), "this checkpoint has version 2, and this program reads version 1: use a newer program"),
-        (b"{}" * 100, "this is no checkpoint of CivicTrust"),
-        (LEDGER.snapshot(), "this is no checkpoint of CivicTrust"),
+        (b"{}" * 100, "this is not a CivicTrust checkpoint"),
+        (LEDGER.snapshot(), "this is not a CivicTrust checkpoint"),
         (WHOLE + b"\n", f"the checkpoint is cut off after {len(WHOLE) + 1:,} bytes, or damaged at its end; take another copy"),
     ],
 )
-def test_another_version_and_other_files_are_told_apart(data: bytes, why: str) -> None:
+def test_newer_versions_and_foreign_files_get_different_errors(data: bytes, why: str) -> None:
     with pytest.raises(ValueError, match=f"^{why}$"):
         read_checkpoint(BytesIO(data))
 
@@ -100,13 +100,13 @@ def test_a_faithful_restore_passes_all_checks() -> None:
     assert found.verified == 7
 
 
-def test_another_state_is_told_by_its_hash() -> None:
+def test_a_different_state_is_detected_by_its_hash() -> None:
     other = Ledger.load(KEYS.public, CHECKPOINT.state)
     other.apply(9, ("clock", 300.0))
     assert "the restored state has hash" in (check_state(CHECKPOINT, other) or "")
 
 
-def test_a_revocation_that_the_snapshot_lacks_is_missed() -> None:
+def test_a_revocation_missing_from_the_snapshot_is_detected() -> None:
     class Forgetful(Ledger):
         def kept_revocations(self) -> dict[str, int]:
             return {}
@@ -129,8 +129,8 @@ def test_forged_damaged_and_missing_documents_are_counted() -> None:
     assert check_documents(CONTENTS[1:], restored).problem == "document d0 is in the log, and the store does not have it"
 
 
-def test_a_part_that_is_longer_than_the_file_is_no_document() -> None:
-    # A checksum that fits says that the file is as it was written, not that it was written well.
+def test_a_part_longer_than_the_file_is_rejected() -> None:
+    # A matching checksum does not prove that the writer produced a well-formed file.
     torn = WHOLE[: WHOLE.index(CONTENTS[0]) - 8] + (1 << 40).to_bytes(8, "little") + b"\xffend\xff\xff\xff\xff"
     _, documents = read_checkpoint(BytesIO(torn + sha256(torn).digest()))
     with pytest.raises(ValueError, match="there is no whole part at byte"):

@@ -36,7 +36,7 @@ THEFT = Inject(0.5, CompromiseKey(issuer="court", duration=0.1))
 
 
 class Trigger(NamedTuple):
-    """What exposes a bug, and by which property."""
+    """The schedule that exposes a bug, and the property that it violates."""
 
     found_by: str
     actions: tuple[Action, ...]
@@ -150,7 +150,7 @@ def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     pytest.fail(f"under none of 60 seeds does its trigger expose {name}")
 
 
-def test_every_mutant_tells_its_story_and_its_minimal_trigger() -> None:
+def test_every_mutant_documents_its_bug_and_minimal_trigger() -> None:
     for name in CivicTrust.mutants:
         mutant = CivicTrust.mutant(name)
         assert mutant.__doc__ is not None

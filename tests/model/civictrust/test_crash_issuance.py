@@ -1,8 +1,4 @@
-"""A node that dies anywhere in the middle of issuing leaves nothing partial behind.
-
-One document is issued, and the leader is struck at one kill point; after recovery every document in a store has its place in the log,
-every entry of the log has its document on a majority of disks, and no intent is open.
-"""
+"""A crash at any point of an issuance leaves no partial issuance after recovery."""
 
 from random import Random
 
@@ -30,7 +26,7 @@ IN_ISSUANCE = [name for name in CivicTrust.killpoints if name not in LATER]
 
 
 def crash(*actions: Inject, settings: dict[str, object] | None = None, noise: Noise | None = None) -> Record:
-    """Issue one document while these actions wait."""
+    """Issue one document with these faults armed."""
     ordered = tuple(sorted((*actions, ISSUE), key=lambda action: action.at))
     return run(Schedule("civictrust", seed=7, actions=ordered, settings=settings or {}, noise=noise or Noise()), CivicTrust)
 
@@ -58,7 +54,7 @@ def test_crash_issuance_at_every_kill_point(killpoint: str, strike: str, policy:
 @pytest.mark.parametrize("again", ["recovery-found-partial", "recovery-ended-partial"])
 def test_crash_issuance_while_recovering_from_a_crash(again: str, policy: str) -> None:
     first = Inject(0.45, STRIKES["kill"], Boundary("leader", "after-cas-store"))
-    # The client dies too, so that no retry mends it; then whoever finds the partial issuance dies over it, on every host in turn.
+    # The client is killed too, so that no retry completes the issuance.  Then each host is killed while it runs recovery.
     client = Inject(0.52, Kill(target="c1"))
     more = [Inject(0.53, Kill(target=host, duration=0.3), Boundary(host, again)) for host in CivicTrust.hosts]
     record = crash(first, client, *more, settings={"policy": policy})
@@ -85,8 +81,8 @@ def test_an_acknowledged_document_survives_its_leader() -> None:
     assert_nothing_partial(record)
 
 
-def test_a_forgery_that_a_node_brings_to_an_end_later_does_not_count_as_older_than_the_theft() -> None:
-    """No leader takes the thief's document at first, so recovery puts it into the log."""
+def test_a_forgery_completed_by_recovery_does_not_predate_the_theft() -> None:
+    """No leader accepts the forgery at first, so recovery logs it."""
     actions = (
         Call(1.0, "c1", "issue", {"document": 1, "issuer": "registry"}),
         Inject(1.1, Partition(target="leader", duration=0.5)),

@@ -1,4 +1,4 @@
-"""Nodes with damaged files: they notice, have themselves replaced, and nothing that was issued is lost."""
+"""Nodes detect damaged files and recover without losing an issued document."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_a_node_whose_log_is_damaged_is_replaced_and_catches_up(damage, segment,
     assert len(set(hashes.values())) == 1, "it did not catch up"
 
 
-def test_a_node_that_lacks_what_it_had_acknowledged_says_that_and_does_not_guess_why():
+def test_a_node_reports_lost_entries_without_guessing_the_cause():
     lie = Inject(0.95, LostFsync(target="n1", duration=0.5))
     record = run(Schedule("civictrust", seed=1, actions=(lie, ISSUE, Inject(1.4, PowerLoss(target="n1"))), budget="unlimited"), CivicTrust)
     told = [event.values for event in record.history if isinstance(event, Observe) and event.host == "n1"]
@@ -67,11 +67,11 @@ def test_a_damaged_signature_is_noticed_though_the_digest_does_not_cover_it():
     assert any("damaged" in event.values for event in record.history if isinstance(event, Observe))
 
 
-def test_a_damaged_document_that_has_no_place_in_the_log_yet_harms_nobody():
+def test_a_damaged_unlogged_document_is_harmless():
     clean = run(Schedule("civictrust", seed=1, actions=(ISSUE,)), CivicTrust)
     digest = next(event.values["accepted"][3] for event in clean.history if "accepted" in getattr(event, "values", ()))
     die = Inject(0.9, Kill(target="leader", duration=1.0), Boundary("leader", "after-cas-store"))
-    gone = Inject(1.05, Kill(target="c1", duration=3.0))  # so that nobody asks once more
+    gone = Inject(1.05, Kill(target="c1", duration=3.0))  # so that the client does not retry
     rots = tuple(Inject(1.1, BitRot(target=host, file=f"store/{digest}", place=40)) for host in ("n1", "n2", "n3"))
     record = run(Schedule("civictrust", seed=1, actions=(die, ISSUE, gone, *rots), budget="unlimited"), CivicTrust)
     assert record.failure is None, record.failure

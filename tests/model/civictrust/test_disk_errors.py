@@ -1,4 +1,4 @@
-"""A node whose disk is full or fails is down for the others, says so, and goes on when the disk works again."""
+"""A node with a full or failing disk reports it, stops serving and resumes when the disk works again."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_node_that_cannot_read_its_disk_waits_until_it_can():
     assert [event.host for event in record.history if getattr(event, "values", {}).get("mode") == "disk-error"]
 
 
-def test_only_what_a_disk_may_recover_from_is_its_trouble():
+def test_only_temporary_disk_errors_are_handled():
     full, missing = OSError(errno.ENOSPC, "No space left on device"), FileNotFoundError(errno.ENOENT, "No such file")
     assert disk_trouble(ExceptionGroup("", [ExceptionGroup("", [full])])) == str(full)
     assert disk_trouble(missing) is None

@@ -1,4 +1,4 @@
-"""The parts of CivicTrust that decide: canonical documents, signatures, and what the log means."""
+"""Canonical documents, signatures and the ledger's basic commands."""
 
 from random import Random
 
@@ -25,7 +25,7 @@ def test_issuing_the_same_request_twice_makes_the_same_bytes() -> None:
     assert content_of(signed("d1")) == content_of(signed("d1"))
 
 
-def test_content_round_trips_and_names_itself() -> None:
+def test_content_round_trips_with_its_digest() -> None:
     one = signed("d1")
     again = parse_signed(content_of(one))
     assert again == one
@@ -51,7 +51,7 @@ def test_the_digest_covers_the_id_of_the_key() -> None:
     assert parse_signed(content_of(issue_document(second, KEYS.secrets["court"]))).key == "registry-2"
 
 
-def test_a_stored_document_has_one_spelling() -> None:
+def test_a_stored_document_must_be_canonical() -> None:
     content = content_of(signed("d1"))
     for other in (
         content + b"\n",
@@ -63,7 +63,7 @@ def test_a_stored_document_has_one_spelling() -> None:
 
 
 @pytest.mark.parametrize("typed", [b'{"b": 1.0,\n "a": "\xc3\xa9"}', b'\xef\xbb\xbf{"b": 1,\r\n "a": "\\u00e9"}\r\n'])
-def test_what_a_user_types_has_one_canonical_text(typed: bytes) -> None:
+def test_user_json_has_one_canonical_text(typed: bytes) -> None:
     assert canonical_text(typed) == '{"a":"é","b":1}'
 
 
@@ -77,7 +77,7 @@ def test_a_number_whose_value_is_kept_is_accepted() -> None:
     assert canonical_text(b'{"a": [0.1, 19.90, 1E2, 0.30000000000000004]}') == '{"a":[0.1,19.9,100,0.30000000000000004]}'
 
 
-def test_brackets_in_text_are_no_nesting_and_the_greatest_number_is_kept() -> None:
+def test_brackets_in_strings_and_the_largest_number_are_accepted() -> None:
     assert canonical_text(b'{"a": "' + b"[" * 1000 + b'\\"{"}').startswith('{"a":"[[[')
     assert canonical_text(b'{"a": [-9007199254740991, 1e-7]}') == '{"a":[-9007199254740991,1e-7]}'
     assert canonical_text(b'{"a":' + b"[" * 63 + b"]" * 63 + b"}").count("[") == 63
@@ -103,7 +103,7 @@ def test_brackets_in_text_are_no_nesting_and_the_greatest_number_is_kept() -> No
         ),
         (b'{"a" 1}', "the document is not JSON: line 1, column 6: "),
         (b"[1]", "the document is not a JSON object: write it as {...}"),
-        (b'{"a": "\\ud800"}', "the document has half a character: an escape \\ud800 to \\udfff without its other half"),
+        (b'{"a": "\\ud800"}', "the document has an unpaired surrogate: an escape \\ud800 to \\udfff without its other half"),
     ],
     ids=lambda value: value[:12].decode(errors="replace") if isinstance(value, bytes) else "",
 )
@@ -114,8 +114,8 @@ def test_a_bad_document_is_refused_with_its_cause(typed: bytes, why: str) -> Non
     assert "\n" not in str(refused.value)
 
 
-def test_every_damaged_content_is_refused_or_has_another_name() -> None:
-    # 20,000 inputs: the store checks the name, so what must never happen is damaged bytes under the old name, or another exception.
+def test_damaged_content_is_refused_or_has_another_digest() -> None:
+    # 20,000 inputs.  The store checks the digest, so damaged bytes must either raise ValueError or change the digest.
     content, random = content_of(signed("d1")), Random(1)
     for _ in range(20_000):
         damaged = bytearray(content)
@@ -144,7 +144,7 @@ def test_a_signature_holds_for_its_document_only() -> None:
     assert not verify(KEYS.public["court"], bytes.fromhex(one.digest), one.signature)
 
 
-def test_a_document_takes_its_place_once_it_is_in_the_log() -> None:
+def test_a_logged_document_gets_its_index() -> None:
     ledger = Ledger(KEYS.public)
     assert ledger.apply(3, issue_command(signed("d1"))) == ("issued", 3)
     entry = ledger.find("d1")
@@ -154,7 +154,7 @@ def test_a_document_takes_its_place_once_it_is_in_the_log() -> None:
 
 
 @pytest.mark.parametrize("claimed", [0.0, 1.0, 1e9])
-def test_from_its_revocation_on_no_signature_of_a_key_counts_whatever_time_it_claims(claimed: float) -> None:
+def test_a_revoked_key_is_rejected_whatever_time_it_claims(claimed: float) -> None:
     ledger = Ledger(KEYS.public)
     assert ledger.apply(1, issue_command(signed("before", at=claimed)))[0] == "issued"
     assert ledger.apply(2, ("revoke", "registry")) == ("revoked", 2)
@@ -177,7 +177,7 @@ def test_an_aborted_request_is_never_issued_and_an_issued_one_never_aborted() ->
     assert ledger.apply(4, ("abort", "d2", signed("d2").digest)) == ("rejected", "already issued")
 
 
-def test_replicas_that_took_the_same_commands_have_one_hash_and_others_have_not() -> None:
+def test_state_hashes_are_equal_only_for_the_same_commands() -> None:
     one, same, other = (Ledger(KEYS.public) for _ in range(3))
     for ledger, requests in ((one, ("a", "b")), (same, ("a", "b")), (other, ("b", "a"))):
         for index, request in enumerate(requests, 1):
@@ -185,7 +185,7 @@ def test_replicas_that_took_the_same_commands_have_one_hash_and_others_have_not(
     assert one.state_hash == same.state_hash != other.state_hash
 
 
-def test_a_command_that_is_none_changes_the_hash_but_issues_nothing() -> None:
+def test_an_unknown_command_changes_the_hash_but_issues_nothing() -> None:
     ledger = Ledger(KEYS.public)
     before = ledger.state_hash
     assert ledger.apply(1, ("issue", "too", "few")) == ("rejected", "unknown command")

@@ -29,7 +29,7 @@ NODES = [
 
 
 @pytest.mark.parametrize(("fault", "nodes"), NODES)
-def test_it_knows_who_has_left_and_who_has_come(fault, nodes):
+def test_the_inventory_follows_membership_changes(fault, nodes):
     record, ended = inventory_after(fault)
     assert record.failure is None
     assert {row[0] for row in ended.result} == nodes
@@ -46,6 +46,6 @@ class Refused:
         return status if body == ("status",) else ("refused", f"{server} is read-only until it has been replaced")
 
 
-def test_without_an_answer_that_is_one_it_has_failed():
+def test_the_inventory_fails_if_a_node_refuses():
     with pytest.raises(Failed, match=r"n1 has no inventory: .*read-only"):
         trio.run(CivicTrust().inventory, Refused())

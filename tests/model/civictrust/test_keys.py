@@ -8,7 +8,7 @@ RING = KeyRing(("registry", "court"))
 SECRET = b"s" * 32
 
 
-def test_a_sealed_secret_opens_for_its_key_in_every_node_and_nowhere_else() -> None:
+def test_a_sealed_secret_opens_only_for_its_key_and_installation() -> None:
     sealed = RING.seal("registry-2", SECRET)
     assert KeyRing(("registry",)).unseal("registry-2", sealed) == SECRET
     for ring, key in ((RING, "registry-3"), (KeyRing(("registry",), "another"), "registry-2")):
@@ -16,7 +16,7 @@ def test_a_sealed_secret_opens_for_its_key_in_every_node_and_nowhere_else() -> N
             ring.unseal(key, sealed)
 
 
-def test_sealing_repeats_itself_and_uses_no_nonce_for_two_secrets() -> None:
+def test_sealing_is_deterministic_and_never_reuses_a_nonce() -> None:
     assert RING.seal("k", SECRET) == RING.seal("k", SECRET)
     nonces = {RING.seal(key, secret)[:12] for key in ("k", "l") for secret in (SECRET, b"t" * 32)}
     assert len(nonces) == 4
@@ -35,7 +35,7 @@ def test_no_bit_of_a_sealed_secret_can_be_changed() -> None:
             RING.unseal("k", sealed[:length])
 
 
-def test_a_nodes_own_ring_takes_keys_that_others_do_not_see() -> None:
+def test_adding_a_key_to_one_ring_does_not_change_others() -> None:
     own = RING.own()
     own.take_all({"registry-2": RING.seal("registry-2", SECRET)})
     assert verify(own.public["registry-2"], b"message", sign(own.secrets["registry-2"], b"message"))
@@ -44,14 +44,14 @@ def test_a_nodes_own_ring_takes_keys_that_others_do_not_see() -> None:
     assert own.secrets["court"] == RING.secrets["court"]
 
 
-def test_only_32_bytes_are_a_secret() -> None:
+def test_a_secret_must_have_32_bytes() -> None:
     with pytest.raises(ValueError, match="an Ed25519 secret has 32 bytes, and this one has 5"):
         RING.seal("k", b"short")
     with pytest.raises(ValueError, match="has 0"):
         public_of(b"")
 
 
-def test_the_registrar_is_none_of_the_issuers() -> None:
+def test_the_registrar_key_differs_from_issuer_keys() -> None:
     ring = KeyRing(("registrar", "/registrar", ""))
     assert ring.registrar not in ring.secrets.values()
     assert ring.registrar_public == public_of(ring.registrar)

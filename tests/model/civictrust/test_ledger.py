@@ -78,7 +78,7 @@ def test_documents_since_the_theft_are_suspect_and_earlier_ones_valid() -> None:
     assert ledger.apply(7, issue("late", at=1.0)) == ("rejected", "the key of registry is revoked")
 
 
-def test_a_later_finding_makes_more_documents_suspect_and_never_fewer() -> None:
+def test_a_repeated_revocation_never_clears_suspect_documents() -> None:
     ledger = stolen()
     assert ledger.apply(7, ("revoke", "registry", 15.0)) == ("revoked", 5)
     assert ledger.suspect_since("registry") == 2
@@ -86,7 +86,7 @@ def test_a_later_finding_makes_more_documents_suspect_and_never_fewer() -> None:
     assert ledger.suspect_since("registry") == 2
 
 
-def test_documents_from_before_there_were_times_are_suspect_unless_a_later_time_clears_them() -> None:
+def test_undated_documents_are_suspect_unless_a_later_time_clears_them() -> None:
     old = (issue("a"), issue("b"), ("clock", 100.0))
     for since, verdict in ((99.0, "SUSPECT"), (100.0, "SUSPECT"), (101.0, "VALID")):
         ledger = ledger_after(*old, ("revoke", "registry", since))
@@ -114,14 +114,14 @@ def test_only_suspect_documents_are_replaced() -> None:
         )
 
 
-def test_whoever_reissues_a_document_makes_the_same_one() -> None:
+def test_reissuing_is_deterministic() -> None:
     old = signed("d3").document
     successor = old.successor("second")
     assert successor == old.successor("second")
     assert (successor.request, successor.replaces, successor.signer) == (f"reissue/{signed('d3').digest}", signed("d3").digest, "second")
 
 
-def test_a_request_that_comes_again_after_a_rotation_gets_its_first_document() -> None:
+def test_a_retry_after_a_rotation_gets_the_first_document() -> None:
     ledger = ledger_after(issue("a", at=1.0), rotate(2.0, overlap=5.0))
     assert ledger.apply(3, issue("a", "second", 3.0)) == ("issued", 1)
     assert len(ledger.entries) == 1
@@ -181,7 +181,7 @@ def test_documents_wait_for_a_leaf_in_the_order_of_the_log_and_get_one() -> None
     assert (ledger.unanchored(), ledger.leaf(a), ledger.leaf(c), ledger.anchoring_failure(c)) == ((), 1, None, "the log is gone")
 
 
-def test_the_end_of_anchoring_is_final_and_a_bad_row_spoils_its_batch() -> None:
+def test_anchoring_is_final_and_a_bad_row_rejects_its_batch() -> None:
     a, b, c = (signed(request).digest for request in "abc")
     ledger = ledger_after(issue("a"), issue("b"), issue("c"), ("anchored", ((a, 0),)), ("anchor-failed", b, "no"))
     for index, command in enumerate(
@@ -219,7 +219,7 @@ commands = st.one_of(
 
 
 def views(ledger: Ledger) -> tuple[object, ...]:
-    """All that can be asked of a ledger."""
+    """Return the results of all of a ledger's queries."""
     digests = [entry.digest for entry in ledger.entries]
     return (
         (ledger.state_hash, ledger.index, ledger.time, ledger.entries, ledger.keys(), ledger.documents(), ledger.unanchored()),
@@ -233,7 +233,7 @@ def views(ledger: Ledger) -> tuple[object, ...]:
 @seed(7)
 @settings(max_examples=300, deadline=None, database=None)
 @given(st.lists(commands, max_size=12), st.lists(commands, max_size=8))
-def test_a_loaded_ledger_goes_on_as_the_original_does(before: list[tuple[object, ...]], after: list[tuple[object, ...]]) -> None:
+def test_a_loaded_ledger_behaves_like_the_original(before: list[tuple[object, ...]], after: list[tuple[object, ...]]) -> None:
     ledger = ledger_after(*before)
     loaded = Ledger.load(KEYS.public, ledger.snapshot())
     assert views(loaded) == views(ledger)

@@ -1,4 +1,4 @@
-"""CivicTrust keeps its promises where its logs have many files, and forgets intents that have ended."""
+"""CivicTrust's properties hold when its logs span many segments, and ended intents are compacted away."""
 
 import trio
 

@@ -15,7 +15,7 @@ def history(*actions, seed=1, **more):
     return record.history
 
 
-def test_clients_find_a_leader_that_joined_after_they_were_told_of_the_servers():
+def test_clients_find_a_leader_that_joined_later():
     issue = Call(4.0, "c1", "issue", {"document": 1, "issuer": "court"})
     for seed in range(12):
         told = history(Inject(1.0, AddHost()), Inject(2.0, Pause(target="leader", duration=3.0)), issue, seed=seed)
@@ -26,13 +26,13 @@ def test_clients_find_a_leader_that_joined_after_they_were_told_of_the_servers()
     raise AssertionError("the new node never led")
 
 
-def test_changes_that_are_asked_for_at_once_happen_one_after_the_other():
+def test_concurrent_membership_changes_are_serialized():
     told = history(Inject(1.0, AddHost()), Inject(1.0, RemoveHost(target="n1")))
     members = [event.values["members"] for event in told if isinstance(event, Observe) and "members" in event.values]
     assert members[-1] == ("n2", "n3", "n4")
 
 
-def test_a_node_that_begins_when_the_others_are_gone_does_not_lead_alone():
+def test_a_node_that_starts_after_the_others_left_does_not_lead_alone():
     actions = Inject(0.0, Kill(target="n2", duration=1.0)), Inject(0.3, RemoveHost(target="n1")), Inject(0.3, RemoveHost(target="n3"))
     told = history(*actions, budget="unlimited")
     assert not [event for event in told if isinstance(event, Observe) and event.host == "n2" and event.values.get("role") == "leader"]

@@ -1,4 +1,4 @@
-"""A partial issuance is read from a slow disk, and its log entry comes meanwhile: the document stays."""
+"""Recovery keeps a document whose log entry is applied while it is being read from a slow disk."""
 
 from types import SimpleNamespace
 

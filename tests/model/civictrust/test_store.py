@@ -1,4 +1,4 @@
-"""The content store: documents that come together share a file, and each can still be read, checked, removed and put aside alone."""
+"""The content store packs concurrent documents into one file.  Each can still be read, checked, removed and quarantined separately."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def disk(tmp_path):
 
 
 def opened(disk, then):
-    """What `then` makes of a store that a restarted node has opened."""
+    """Open the store as after a restart and return the result of `then`."""
 
     async def main():
         store = ContentStore(disk)
@@ -39,7 +39,7 @@ def put_together(disk, signed):
     trio.run(main)
 
 
-def test_documents_that_come_together_share_a_file_and_are_found_after_a_restart(disk, tmp_path):
+def test_a_batch_shares_a_file_and_survives_a_restart(disk, tmp_path):
     signed = documents(5)
     put_together(disk, signed)
     assert len(list((tmp_path / "store").iterdir())) == 1
@@ -52,7 +52,7 @@ def test_documents_that_come_together_share_a_file_and_are_found_after_a_restart
     assert opened(disk, read) == signed
 
 
-def test_documents_of_tasks_that_put_at_the_same_time_share_files(disk, tmp_path):
+def test_concurrent_puts_share_files(disk, tmp_path):
     signed = documents(20)
 
     async def main():
@@ -120,7 +120,7 @@ def test_every_flipped_byte_of_a_shared_file_is_noticed_or_harmless(disk, tmp_pa
         assert opened(disk, look) <= (2 if whole[place : place + 1] == b"\n" else 1), f"byte {place}"
 
 
-def test_a_damaged_document_is_put_aside_and_the_others_of_its_file_stay(disk, tmp_path):
+def test_a_damaged_document_is_quarantined_and_the_rest_of_its_pack_stays(disk, tmp_path):
     signed = documents(3)
     put_together(disk, signed)
     [path] = (tmp_path / "store").iterdir()

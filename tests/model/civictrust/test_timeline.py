@@ -1,4 +1,4 @@
-"""Rotation of keys by place in the log: overlaps, emergencies, and that some key is always active."""
+"""Key rotation by log index: overlaps, emergency rotations and gaps between keys."""
 
 from collections.abc import Iterator
 from random import Random
@@ -18,7 +18,7 @@ def secret(key: str) -> bytes:
 
 
 class Log:
-    """A ledger that is told commands one after the other."""
+    """A ledger that applies commands at consecutive indices."""
 
     def __init__(self, kind: type[Ledger] = Ledger) -> None:
         self.ledger = kind(KEYS.public)
@@ -111,7 +111,7 @@ def test_replacing_a_key_ends_its_predecessor() -> None:
     assert [status for *_, status in log.periods()] == ["ended", "revoked", "active"]
 
 
-def test_a_version_1_revocation_that_was_overtaken_resumes_no_key() -> None:
+def test_a_stale_version_1_revocation_reactivates_no_key() -> None:
     log = Log()
     assert not log.ledger.needs_version_2("registry")
     log.rotate("second", overlap=60.0, at=100.0)
@@ -164,7 +164,7 @@ def test_introducing_a_key_again_changes_nothing() -> None:
         (("a\nb", "registry"), "a key and its issuer need names of 1 to 100 printable characters"),
     ],
 )
-def test_a_key_needs_a_name_of_its_own(command: tuple[str, str], why: str) -> None:
+def test_a_key_needs_a_unique_name(command: tuple[str, str], why: str) -> None:
     log = Log()
     log.register("port-1", "port")
     log.tell("revoke", "gone")
@@ -181,7 +181,7 @@ def test_a_revoked_key_does_not_come_back_under_another_name() -> None:
 
 
 @pytest.mark.parametrize("overlap", [-1.0, float("inf"), float("nan")])
-def test_an_overlap_is_a_span_of_time(overlap: float) -> None:
+def test_an_overlap_must_be_finite_and_not_negative(overlap: float) -> None:
     assert Log().rotate("second", overlap, 1.0)[0] == "rejected"
 
 
@@ -189,7 +189,7 @@ def histories() -> Iterator[Random]:
     yield from (Random(seed) for seed in range(60))
 
 
-def test_some_key_is_active_at_every_moment_unless_all_that_counted_were_revoked() -> None:
+def test_a_key_is_always_active_unless_revoked() -> None:
     gaps = 0
     for random in histories():
         log, time = Log(), 100.0
@@ -209,13 +209,13 @@ def test_some_key_is_active_at_every_moment_unless_all_that_counted_were_revoked
                 last = max(until for _, _, until, _ in rows if until is not None)
                 assert any(status == "revoked" and until == last for _, _, until, status in rows)
                 gaps += 1
-            # No gap between two keys: where one begins, another one still counts or has just stopped.
+            # There is no gap between keys: where one starts, another is still valid or has just stopped.
             for key, start, _, _ in rows[1:]:
                 assert any(other != key and begin <= start and (until is None or until >= start) for other, begin, until, _ in rows)
     assert gaps > 20
 
 
-def test_a_ledger_whose_overlaps_end_late_is_told_apart() -> None:
+def test_a_ledger_whose_overlaps_end_late_is_detected() -> None:
     class Late(Ledger):
         def overlap_end(self, overlap: float) -> float:
             return super().overlap_end(overlap) + 1.0

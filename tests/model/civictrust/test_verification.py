@@ -1,4 +1,4 @@
-"""Verifying documents offline: the fixed order of steps, what a thief can and cannot make up, and bundles as files."""
+"""Offline verification: the order of the checks, forged registers and malformed bundles."""
 
 import json
 
@@ -103,7 +103,7 @@ def test_no_byte_of_a_bundle_can_be_changed(cluster: Cluster) -> None:
         assert found.failed, f"byte {place}: {found}"
 
 
-def test_a_bundle_that_was_cut_off_is_none(cluster: Cluster) -> None:
+def test_a_truncated_bundle_is_invalid(cluster: Cluster) -> None:
     good = cluster.bundle(cluster.documents["d1"])
     assert {verify_bundle(good[:length], TRUST).failed for length in range(0, len(good), 7)} == {"bundle"}
 
@@ -111,16 +111,16 @@ def test_a_bundle_that_was_cut_off_is_none(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"", "it is no JSON from character 0 on; it may have been cut off"),
+        (b"", "it is not valid JSON at character 0; it may have been cut off"),
         (b"\xff\xfe{}", "byte 0 is not UTF-8"),
-        (b"[]", "it does not say that its format is civictrust-bundle"),
+        (b"[]", "its format is not civictrust-bundle"),
         (b'{"format":"civictrust-bundle","version":2}', "its version is 2, and this program reads version 1"),
         (b"[" * 100_000, "it is nested too deeply"),
         (b'{"format":"civictrust-bundle","version":1}', "Object missing required field `document`"),
     ],
 )
-def test_what_is_no_bundle_is_told_in_a_sentence(data: bytes, why: str) -> None:
-    assert verify_bundle(data, TRUST).reason == f"this is no bundle that can be verified: {why}"
+def test_a_malformed_bundle_gets_a_clear_reason(data: bytes, why: str) -> None:
+    assert verify_bundle(data, TRUST).reason == f"this is not a valid bundle: {why}"
 
 
 def test_a_document_with_another_key_id_is_another_document(cluster: Cluster) -> None:
@@ -133,7 +133,7 @@ def test_a_document_with_another_key_id_is_another_document(cluster: Cluster) ->
     assert verify_bundle(changed(good, document=document), TRUST).failed == "hash"
 
 
-def test_a_thief_cannot_make_up_what_the_registrar_says(cluster: Cluster) -> None:
+def test_a_thief_cannot_forge_the_register(cluster: Cluster) -> None:
     # With the issuer's key the thief signs a register in which that key is not revoked.
     signed = cluster.documents["d4"]
     cluster.tell("revoke", "registry", 103.5)
@@ -144,16 +144,16 @@ def test_a_thief_cannot_make_up_what_the_registrar_says(cluster: Cluster) -> Non
         period.pop("revoked"), period.pop("suspect")
     told = b"civictrust-register 1\n" + rfc8785.dumps(register)
     forged = changed(suspect, register=register, registrar=sign(KEYS.secrets["registry"], told).hex())
-    assert verify_bundle(forged, TRUST).reason == "what the bundle says about keys is not signed by the cluster's registrar"
+    assert verify_bundle(forged, TRUST).reason == "the bundle's key register is not signed by the cluster's registrar"
 
 
-def test_a_genuine_register_serves_no_other_document(cluster: Cluster) -> None:
+def test_a_register_is_valid_only_for_its_document(cluster: Cluster) -> None:
     one, other = (json.loads(cluster.bundle(cluster.documents[request])) for request in ("d1", "d2"))
     mixed = rfc8785.dumps({**one, "register": other["register"], "registrar": other["registrar"]}) + b"\n"
-    assert verify_bundle(mixed, TRUST).reason == "what the bundle says about keys belongs to another document"
+    assert verify_bundle(mixed, TRUST).reason == "the bundle's key register belongs to another document"
 
 
-def test_a_later_bundle_tells_of_a_revocation_that_an_earlier_one_could_not_know(cluster: Cluster) -> None:
+def test_a_revocation_in_a_later_bundle_applies_to_an_earlier_one(cluster: Cluster) -> None:
     early = [cluster.bundle(cluster.documents[request]) for request in ("d0", "d4")]
     assert [found.verdict for found in verify_bundles(early, TRUST)] == ["VALID", "VALID"]
     cluster.tell("revoke", "registry", 103.5)
@@ -179,21 +179,22 @@ def test_only_the_registrar_can_vouch_for_a_later_issuer(cluster: Cluster) -> No
     assert verify_bundle(bundle, msgspec.structs.replace(TRUST, registrar=public_of(THIEF))).failed == "issuer"
 
 
-def test_somebody_elses_cluster_is_not_trusted(cluster: Cluster) -> None:
+def test_another_cluster_is_not_trusted(cluster: Cluster) -> None:
     good = cluster.bundle(cluster.documents["d1"])
     others = KeyRing(("registry",), "another passphrase")
     assert verify_bundle(good, msgspec.structs.replace(TRUST, issuers=others.public)).failed == "issuer"
-    assert verify_bundle(good, msgspec.structs.replace(TRUST, issuers={})).reason == "nothing is known here of an issuer registry"
+    unknown = verify_bundle(good, msgspec.structs.replace(TRUST, issuers={}))
+    assert unknown.reason == "the issuer registry is not among the trusted issuers"
     assert verify_bundle(good, msgspec.structs.replace(TRUST, registrar=others.registrar_public)).failed == "issuer"
 
 
-def test_a_document_without_a_place_in_the_log_has_no_bundle(cluster: Cluster) -> None:
+def test_an_unlogged_document_has_no_bundle(cluster: Cluster) -> None:
     stray = issue_document(Document("stray", "court", "a deed", 1.0), KEYS.secrets["court"])
-    with pytest.raises(ValueError, match="has no place in the log"):
+    with pytest.raises(ValueError, match="is not in the log"):
         make_bundle(stray, b"", cluster.ledger, cluster.keys)
 
 
-def test_stored_documents_stand_as_the_ledger_says(cluster: Cluster) -> None:
+def test_stored_documents_get_the_ledgers_verdict(cluster: Cluster) -> None:
     def forged(request: str, issuer: str, secret: bytes, key: str = "") -> Signed:
         return issue_document(Document(request, issuer, "a deed", 1.0, key), secret)
 

@@ -1,4 +1,4 @@
-"""Clusters of real processes for tests: made, broken and ended here.  Every process is ended by its id, whoever started it."""
+"""Test clusters of real processes.  Every process is stopped by its id at the end."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ DEADLINE = 20.0
 
 
 class Done(NamedTuple):
-    """What a command did."""
+    """The exit code and output of a command."""
 
     code: int
     output: str
@@ -47,7 +47,7 @@ def civictrust(*arguments: object) -> Done:
 
 
 def until(condition: Callable[[], Any], what: str) -> Any:
-    """The first true answer."""
+    """Poll `condition` and return its first truthy result."""
     deadline = time.monotonic() + DEADLINE
     while not (answer := condition()):
         assert time.monotonic() < deadline, f"still not so after {DEADLINE:g} s: {what}"
@@ -85,7 +85,7 @@ class RealCluster:
         return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode
 
     def output(self, name: str) -> str:
-        """What a process has written."""
+        """Return a process's output."""
         return (self.folder / name / "output.txt").read_text("utf-8")
 
     def process(self, name: str) -> int | None:
@@ -93,14 +93,14 @@ class RealCluster:
         return background.holder(self.folder / name / "lock")
 
     def kill(self, name: str) -> None:
-        """Power off: no last word, no clean end."""
+        """Kill a process without a clean shutdown."""
         process = self.process(name)
         assert process is not None
         os.kill(process, signal.SIGKILL)
         until(lambda: self.process(name) is None, f"{name} is dead")
 
     def status(self) -> dict[str, Any]:
-        """What `civictrust status --json` says."""
+        """Return the result of `civictrust status --json`."""
         return self.run("status", "--json").json
 
     def until_well(self) -> None:
@@ -108,7 +108,7 @@ class RealCluster:
         until(lambda: self.status()["well"], "all is well")
 
     def leader(self) -> str:
-        """Who leads."""
+        """Return the leader's name."""
 
         def leading() -> str:
             told = self.status()["processes"]
@@ -117,7 +117,7 @@ class RealCluster:
         return str(until(leading, "somebody leads"))
 
     def end(self) -> None:
-        """End all that still runs."""
+        """Kill every process that is still running."""
         for name in self.names:
             if self.process(name) is not None:
                 self.kill(name)

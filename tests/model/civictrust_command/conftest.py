@@ -18,7 +18,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
 
 @pytest.fixture
 def running(shared: RealCluster) -> RealCluster:
-    """The cluster, in which nothing is wrong, whatever an earlier test did to it."""
+    """The shared cluster, restored to health after any earlier test."""
     shared.network.heal()
     shared.start()
     shared.until_well()

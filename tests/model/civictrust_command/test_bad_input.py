@@ -1,4 +1,4 @@
-"""Bad input of any kind ends with one sentence and exit code 3, or with a repair that is reported; never with a wrong answer."""
+"""Bad input gives a one-line error and exit code 3, or a reported repair.  It never gives a wrong answer."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ DOCUMENTS = {
 
 
 @pytest.mark.parametrize("kind", DOCUMENTS)
-def test_a_document_that_makes_no_sense(running, tmp_path, kind):
+def test_an_invalid_document_is_refused(running, tmp_path, kind):
     data, word = DOCUMENTS[kind]
     file = tmp_path / "document.json"
     file.write_bytes(data)
@@ -57,7 +57,7 @@ def test_keys_that_are_unknown_revoked_or_of_the_wrong_type(running, tmp_path):
     is_one_sentence(running.run("issue", "--issuer", "court", "--subject", "x"), "the key of court is revoked")
     pem = tmp_path / "key.pem"
     pem.write_text("-----BEGIN RSA PRIVATE KEY-----\n")
-    is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", pem), "key.pem", "no JSON object")
+    is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", pem), "key.pem", "not a JSON object")
     other = running.folder / "n1" / NODE
     is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", other), "is no operator file")
 
@@ -65,8 +65,8 @@ def test_keys_that_are_unknown_revoked_or_of_the_wrong_type(running, tmp_path):
 def test_usage_and_folders(running, tmp_path):
     assert civictrust("no-such-command").code == 3
     is_one_sentence(civictrust("status", "--cluster", tmp_path), "cluster.json cannot be read", "civictrust init")
-    is_one_sentence(civictrust("init", running.folder), "there is something in")
-    is_one_sentence(running.run("serve", "n9", "--detach"), "n9 is no folder of a process")
+    is_one_sentence(civictrust("init", running.folder), "is not an empty folder")
+    is_one_sentence(running.run("serve", "n9", "--detach"), "n9 is not a process folder")
     with pytest.raises(ServiceError, match="is in use by process"), locked(running.folder / "n1" / "lock"):
         pass
     is_one_sentence(running.run("keys", "revoke", "registry", "--since", "yesterday"), "'yesterday' is no moment")
@@ -83,7 +83,7 @@ def test_files_of_a_newer_version(running):
     running.start("n2")
 
 
-def test_a_log_that_has_become_shorter_than_what_was_promised(running):
+def test_a_raft_log_that_lost_synced_data(running):
     running.until_well()
     marks = running.folder / "n2" / "marks.json"
     until(lambda: marks.exists() and json.loads(marks.read_bytes())["raft.wal"][1] > 100, "the size of the log is noted")
@@ -111,7 +111,7 @@ def test_a_transparency_log_that_has_become_shorter(running):
     running.start("log")
 
 
-def test_a_write_that_was_torn_is_mended_and_reported(running):
+def test_a_torn_write_is_repaired_and_reported(running):
     running.kill("n2")
     with (running.folder / "n2" / "data" / "raft.wal").open("ab") as log:
         log.write(b"KWL\x01half a record")
@@ -121,7 +121,7 @@ def test_a_write_that_was_torn_is_mended_and_reported(running):
 
 
 def test_one_flipped_bit_in_any_file(running):
-    """Whichever file of a node it hits: the node refuses it, or all nodes agree and every document is what it was."""
+    """After a bit flip in any of a node's files, the node refuses the file, or all nodes agree and no document changes."""
     issued = running.run("issue", "--issuer", "registry", "--subject", "lot 1", "--request", "lot-1")
     assert issued.code == 0
     before = running.run("documents", "--json").json
@@ -147,7 +147,7 @@ def test_one_flipped_bit_in_any_file(running):
             (node / name).write_bytes(kept)
             running.start("n3")
         else:
-            running.until_well()  # it was mended, by the others if need be
+            running.until_well()  # repaired, by the other nodes if necessary
             assert running.run("state-hash").code == 0, name
         assert running.run("documents", "--json").json == before, name
 
@@ -163,7 +163,7 @@ def test_one_flipped_bit_in_a_clients_file(running, name):
             data[random.randrange(len(data))] ^= 1 << random.randrange(8)
             file.write_bytes(data)
             done = running.run("issue", "--issuer", "registry", "--subject", "lot 0", "--request", "lot-0")
-            # White space means nothing to JSON: then the file is what it was.
+            # A change to whitespace does not change the JSON value.
             assert done.code == 3 or json.loads(data) == json.loads(kept), done
     finally:
         file.write_bytes(kept)

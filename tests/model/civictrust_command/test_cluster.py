@@ -1,4 +1,4 @@
-"""A cluster of real processes from `init` to its end: documents survive kills, and everybody agrees."""
+"""End-to-end tests on real processes: documents survive kills, and all nodes agree."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def issue(made: RealCluster, subject: str, *more: object) -> dict:
     return done.json
 
 
-def test_what_was_issued_is_there_after_every_node_was_killed(running):
+def test_documents_survive_killing_every_node(running):
     first = issue(running, "lot 7")
     for name in ("n1", "n2", "n3"):
         running.kill(name)
@@ -34,7 +34,7 @@ def test_a_request_that_is_repeated_issues_nothing_new(running):
     assert issue(running, "lot 9", "--request", "lot-9") == first
 
 
-def test_a_process_that_is_told_to_stop_ends_cleanly_and_goes_on_where_it_was(running):
+def test_a_stopped_process_exits_cleanly_and_resumes(running):
     stopped = running.run("stop", "n2")
     assert (stopped.code, running.process("n2")) == (0, None)
     assert "n2 is down" in running.run("status").output

@@ -1,4 +1,4 @@
-"""What a client says when no node answered for the cluster.  Its clock and the nodes are made up."""
+"""The client's error message when no node gives a final answer.  The clock and the nodes are fakes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from killpoint.real.service.client import NoAnswerError
 
 
 class Clock:
-    """Passes only while somebody waits."""
+    """A fake clock that advances only during waits."""
 
     time = 0.0
 
@@ -27,7 +27,7 @@ class Clock:
 
 
 class Node:
-    """Answers one after the other of what it was given, each after so many seconds."""
+    """A fake node that returns scripted replies after scripted delays."""
 
     def __init__(self, clock, *answers):
         self.clock = clock
@@ -43,7 +43,7 @@ class Node:
 
 @pytest.fixture
 def complaint(monkeypatch, tmp_path):
-    """What a client complains of that has five seconds."""
+    """Provide the error message of a client with a five-second timeout."""
 
     def ask(*answers):
         clock = Clock()
@@ -59,13 +59,13 @@ def complaint(monkeypatch, tmp_path):
     return ask
 
 
-def test_the_reason_of_a_refusal_outlives_a_last_attempt_without_time(complaint):
+def test_a_refusal_is_reported_even_if_the_last_attempt_times_out(complaint):
     assert "(n1: no memory)" in complaint((2.9, ("refused", "no memory")), (2.5, ("refused", "no memory")))
 
 
-def test_a_node_that_falls_silent_is_called_silent(complaint):
+def test_a_node_that_stops_answering_is_reported_as_silent(complaint):
     assert "(n1: n1 did not answer within 3 s)" in complaint((0.1, ("refused", "no memory")), (9.0, ()), (9.0, ()), (9.0, ()))
 
 
-def test_a_node_that_never_answered_is_called_silent(complaint):
+def test_a_node_that_never_answered_is_reported_as_silent(complaint):
     assert "(n1: n1 did not answer within 3 s)" in complaint((9.0, ()), (9.0, ()), (9.0, ()))

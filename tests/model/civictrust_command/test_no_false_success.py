@@ -1,4 +1,4 @@
-"""A command that exits with 0 has done what it says, and text from users stays text."""
+"""Exit code 0 means that the command took effect, and user input is escaped in the output."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ HEALTHY = {"role": "leader", "mode": "normal", "members": ("n1", "n2"), "applied
         ({"anchored_ends": ("00", "ff")}, "log has lost documents"),
     ],
 )
-def test_status_is_well_only_if_the_data_is(tmp_path, monkeypatch, facts, problem):
+def test_status_reports_data_problems(tmp_path, monkeypatch, facts, problem):
     def ask_one(_client, name, body, **_):
         match body:
             case ("service",):

@@ -1,4 +1,4 @@
-"""What operators do with a cluster besides issuing: rotate keys, replace a node, take a checkpoint, begin anew from it."""
+"""Operator tasks: rotating keys, replacing nodes, taking a checkpoint and restoring it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def test_a_key_is_rotated_and_the_old_one_still_verifies(running):
     assert [row["request"] for row in rows] == ["deed"]
 
 
-def test_a_node_with_a_damaged_log_says_so_and_is_replaced(running):
+def test_a_node_with_a_damaged_log_reports_it_and_is_replaced(running):
     running.kill("n3")
     log = running.folder / "n3" / "data" / "raft.wal"
     data = bytearray(log.read_bytes())
@@ -31,7 +31,7 @@ def test_a_node_with_a_damaged_log_says_so_and_is_replaced(running):
     assert running.run("state-hash").code == 0
 
 
-def test_a_node_without_memory_refuses_documents_and_says_so(tmp_path):
+def test_a_node_at_its_memory_limit_refuses_documents_and_reports_it(tmp_path):
     with cluster(tmp_path / "cluster", "--nodes", 1, start=False) as made:
         assert made.run("serve", "n1", "--detach", "--memory", 1).code == 0
         made.leader()
@@ -66,7 +66,7 @@ def test_a_node_is_added_on_a_new_machine(tmp_path):
         assert made.run("state-hash").code == 0
 
 
-def test_a_cluster_begins_anew_from_a_checkpoint(running, tmp_path):
+def test_a_cluster_is_restored_from_a_checkpoint(running, tmp_path):
     file = tmp_path / "checkpoint"
     assert running.run("keys", "revoke", "bailiff").code == 0
     before = running.run("documents").output

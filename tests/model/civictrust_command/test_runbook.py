@@ -1,7 +1,7 @@
-"""The runbook for 3 a.m. does what it says: every command in it is carried out against a cluster that is broken in that way.
+"""Run every command in the recovery runbook against a cluster with the matching failure.
 
-A line `$ ...` is a command, run by a shell in the cluster's folder; the line `=> ...` below it is what it must show.  Words in capitals are
-replaced, as a reader would.
+A `$ ...` line is a command, run by a shell in the cluster's folder.  The `=> ...` line below it must appear in the output.  Words in
+capitals are placeholders.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def procedures() -> dict[str, list[str]]:
 
 
 def steps(case: str) -> Iterator[tuple[str, str]]:
-    """What a case's page has to be done, in order: ("$", command, then what it must show), and instructions in capitals."""
+    """Yield a case's steps in order: (command, expected output), or ("", instruction) for a manual step in capitals."""
     lines = procedures()[case]
     for number, line in enumerate(lines):
         if match := re.match(r"\s+\$ (.+)", line):
@@ -52,7 +52,7 @@ def steps(case: str) -> Iterator[tuple[str, str]]:
 
 
 class Operator:
-    """Somebody who follows the runbook to the letter."""
+    """Follows the runbook exactly."""
 
     def __init__(self, broken: RealCluster, folder: Path, **words: str) -> None:
         self._cluster = broken
@@ -64,7 +64,7 @@ class Operator:
         self._environment.pop("CIVICTRUST_CLUSTER", None)
 
     def filled(self, text: str) -> str:
-        """Words in capitals replaced by what they stand for here."""
+        """Substitute the placeholders in `text`."""
         return re.sub(r"\b[A-Z]{3,}\b", lambda word: self.words.get(word[0], word[0]), text)
 
     def _for_each_node(self, case: str) -> Iterator[tuple[str, str]]:
@@ -98,13 +98,13 @@ class Operator:
         assert set(instructions) <= set(followed), "the runbook does not ask for this any more"
 
     def look(self, command: str, said: str) -> None:
-        """Find what later commands need."""
+        """Extract the values that later commands need from a command's output."""
         if command.startswith("civictrust documents"):
             self.words["DIGEST"] = " ".join(row.split()[2] for row in said.splitlines() if row.endswith("SUSPECT") and "forged" not in row)
 
 
 def leave_half_issued(made: RealCluster, name: str, request: str) -> str:
-    """Put on a dead node's disk what a crash between storing a document and logging it leaves there; the document's digest."""
+    """Plant a partial issuance on a stopped node's disk and return the document's digest."""
     node = read(made.folder / name / NODE, Node)
     document = Document(request, "registry", "half issued", 1.0)
     signed = issue_document(document, KeyRing(node.issuers, node.seal).secrets["registry"])
@@ -126,14 +126,14 @@ def issue(made: RealCluster, request: str, issuer: str = "registry") -> None:
 
 
 def signed_by_thief(made: RealCluster) -> bytes:
-    """A document that is signed with the mint's first key, whoever asks for it."""
+    """Return a document forged with the mint's first key."""
     node = read(made.folder / "n1" / NODE, Node)
     document = Document("forged later", "mint", "a title to somebody else's land", 1.0)
     return content_of(issue_document(document, KeyRing(node.issuers, node.seal).secrets["mint"]))
 
 
 def submit(made: RealCluster, content: bytes) -> str:
-    """Have it issued by an operator who knows no better; why it was not."""
+    """Submit a signed document as an operator and return the reason for its rejection."""
     client = Client(Namespace(cluster=made.folder, key=None, timeout=10.0))
     kind, why = client.ask(("submit", content), client.signer())
     assert kind == "rejected"

@@ -1,4 +1,4 @@
-"""Who may ask a node for what: captured, unsigned, foreign and oversized requests are refused, written down, and change nothing."""
+"""Access control: replayed, unsigned, foreign and oversized requests are refused and logged, and change nothing."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def signer(alone):
 
 
 class Wire:
-    """A connection on which anything can be said."""
+    """A raw connection that can send any frame."""
 
     def __init__(self, address: str) -> None:
         self.socket = socket.create_connection(parse_address(address), 5)
@@ -84,7 +84,7 @@ def journal(alone) -> str:
     return (alone.folder / "n1" / "output.txt").read_text()
 
 
-def test_a_captured_request_is_worthless_on_another_connection(alone, told, signer):
+def test_a_captured_request_is_refused_on_another_connection(alone, told, signer):
     with Wire(told.nodes["n1"]) as mine, Wire(told.nodes["n1"]) as thiefs:
         thiefs.say(signed(signer, mine.greeting))
         assert "not made for this request on this connection" in thiefs.refusal()
@@ -124,13 +124,13 @@ def test_changes_need_a_signature_of_an_operator_and_reads_need_none(told, signe
 
 
 @pytest.mark.parametrize("body", [("append", "x", ("revoke", "registry")), ("store", b"x"), ("no such thing",), "status", None])
-def test_what_nodes_say_to_each_other_no_client_may_say_signed_or_not(told, signer, body):
+def test_clients_may_not_send_node_to_node_requests(told, signer, body):
     refused = pytest.raises(RefusedError, match="only members may make it")
     with Connection(parse_address(told.nodes["n1"]), told.name, signer) as connection, refused:
         connection.ask(body, timeout=5)
 
 
-def test_nobody_is_a_member_without_the_clusters_secret(alone, told):
+def test_a_member_must_prove_the_cluster_secret(alone, told):
     with Wire(told.nodes["n1"]) as wire:
         nonce = new_secret()
         wire.say(Introduction("log", nonce, member_proof(new_secret(), "member", wire.greeting, "log", nonce)))

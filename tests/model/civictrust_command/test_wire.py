@@ -1,4 +1,4 @@
-"""Frames and values between processes: whatever programs send arrives as it was, and whatever else arrives is a `WireError`."""
+"""Frames and values round-trip between processes, and malformed data raises `WireError`."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ seeded = settings(derandomize=True, max_examples=200, deadline=None)
 
 @seeded
 @given(values)
-def test_a_value_arrives_as_it_was(value):
+def test_a_value_round_trips(value):
     found = decode(encode(value))
     assert (found, type(found)) == (value, type(value))
 
 
 @seeded
 @given(st.binary())
-def test_bytes_of_anybody_are_a_value_or_an_error(data):
+def test_arbitrary_bytes_decode_or_raise_a_wire_error(data):
     for dialect in (None, Dialect()):
         try:
             decode(data, dialect)

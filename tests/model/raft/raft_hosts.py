@@ -1,4 +1,4 @@
-"""Hosts on one trio run with a mock clock: just enough of the Host protocol to run the shell on."""
+"""Minimal hosts for running `RaftNode` in one trio run with a mock clock."""
 
 from contextlib import asynccontextmanager
 from math import ceil, inf
@@ -135,7 +135,7 @@ class Journal:
 
 
 class Cluster:
-    """Hosts, their network (1 ms each way, in order) and what they told.  Spares are started by name, and wait to be added."""
+    """Hosts, their in-order network (1 ms each way) and their observations.  Spares are started by name and wait to be added."""
 
     def __init__(self, nursery, n=3, seed=1, node_class=RaftNode, config=None, spares=0):
         self.spares = tuple(f"n{n + i + 1}" for i in range(spares))

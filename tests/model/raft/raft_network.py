@@ -20,7 +20,7 @@ class Violation(Exception):
 
 
 class Storage:
-    """What one host's disk keeps."""
+    """One host's durable state."""
 
     def __init__(self):
         self.hard_state = HardState()
@@ -62,7 +62,7 @@ class Network:
         self.crashes, self.restarts, self.cuts = (self.random.choice((0, 0.005, 0.02, 0.06)) for _ in range(3))
         self.losses, self.repeats, self.reorders = (self.random.choice((0, 0.05, 0.2, 0.4)) for _ in range(3))
         self.busy = self.random.choice((0.02, 0.1, 0.2))
-        self.coups = self.random.choice((0, 0, 0.5, 0.8))  # how often a new leader is cut off before anybody hears from it
+        self.coups = self.random.choice((0, 0, 0.5, 0.8))  # how often a new leader is partitioned before its first message
         self.haste = self.random.choice((0.01, 0.03, 0.15))  # how often a timer runs out while messages are under way
         if snapshots:
             every, chunk = self.random.choice((1, 3, 8)), self.random.choice((10, 60, 65_536))
@@ -202,13 +202,13 @@ class Network:
         self.rafts[name].propose(self.now, self.proposed)
 
     def read(self, name):
-        """Reads are numbered by the world, and must see all that anybody had committed when they began."""
+        """Start a read, which must see everything that any host has committed so far."""
         self.proposed += 1
         if self.rafts[name].read(self.now, self.proposed):
             self.reads[name, self.incarnations[name], self.proposed] = self.commit
 
     def step(self):
-        """One random thing."""
+        """Perform one random action."""
         random = self.random
         self.now += random.random() * 0.004
         if random.random() < self.restarts:

@@ -1,4 +1,4 @@
-"""Messages as bytes: every message comes back, and everything else is refused with one kind of error."""
+"""Every Raft message round-trips, and other bytes raise ValueError."""
 
 from random import Random
 
@@ -38,13 +38,13 @@ MESSAGES = (
 
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: type(message).__name__)
-def test_a_message_comes_back_equal_and_of_the_same_type(message):
+def test_a_message_round_trips_with_its_type(message):
     back = decode_message(encode_message(message))
     assert back == message
     assert type(back) is type(message)
 
 
-def test_every_message_that_there_is_can_be_encoded():
+def test_every_message_type_can_be_encoded():
     def below(kind):
         return {kind}.union(*(below(child) for child in kind.__subclasses__()))
 
@@ -66,12 +66,12 @@ def test_every_message_that_there_is_can_be_encoded():
         msgspec.msgpack.encode(["append", 1, 0, 0, 0, 1, [[1, b"\x91" * 100_000]]]),
     ],
 )
-def test_bytes_that_are_no_message_are_a_value_error(data):
-    with pytest.raises(ValueError, match=f"these {len(data)} bytes are no message of Raft"):
+def test_malformed_bytes_raise_value_error(data):
+    with pytest.raises(ValueError, match=f"these {len(data)} bytes are not a Raft message"):
         decode_message(data)
 
 
-def test_damaged_messages_are_messages_or_a_value_error():
+def test_damaged_messages_decode_or_raise_value_error():
     rng = Random(5)
     whole = [encode_message(message) for message in MESSAGES]
     decoded = refused = 0

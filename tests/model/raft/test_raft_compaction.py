@@ -1,4 +1,4 @@
-"""The disk while a log is compacted: whenever the host dies, what it had acknowledged is there."""
+"""A crash at any point of a log compaction loses no acknowledged save."""
 
 import pytest
 import trio
@@ -16,7 +16,7 @@ WRITTEN_BEFORE_THERE_WERE_SNAPSHOTS = bytes.fromhex(
 )
 
 
-def test_a_log_that_an_older_release_wrote_opens_whole_and_goes_on():
+def test_a_log_from_an_older_release_opens_and_accepts_appends():
     disk = Disk()
     disk.cached["raft.wal"] = WRITTEN_BEFORE_THERE_WERE_SNAPSHOTS
     entries = (Entry(1), Entry(1, ("issue", "d1", b"\x00\xff")), Entry(2, "x"), Entry(3), Entry(3, Request("c2", 0, (True, ("a",)))))
@@ -46,7 +46,7 @@ LIFE = (
     Persist(None, 31, (Entry(5, "d"),)),
     Persist(HardState(5, "n2"), 32, (), snapshot=snapshot(31, 5)),
 )
-"""What a host saves, one after the other: entries, its own snapshots, and one from the leader."""
+"""The saves to make, in order: entries, local snapshots and a snapshot from the leader."""
 
 
 def view(saved):
@@ -56,7 +56,7 @@ def view(saved):
 
 
 async def live(disk, storage_class=RaftStorage):
-    """Save everything; how many saves were acknowledged."""
+    """Make all saves and return how many were acknowledged."""
     storage = storage_class(disk)
     done = 0
     try:
@@ -70,7 +70,7 @@ async def live(disk, storage_class=RaftStorage):
 
 
 async def after(count):
-    """What there is after so many saves."""
+    """Return the state after `count` saves."""
     disk = Disk()
     storage = RaftStorage(disk)
     await storage.recover()
@@ -125,7 +125,7 @@ class CutsFirst(RaftStorage):
         await self.write_snapshot(snapshot)
 
 
-def test_a_log_that_is_cut_before_its_snapshot_is_durable_is_found_out():
+def test_compacting_before_the_snapshot_is_durable_is_detected():
     with pytest.raises(WalCorruptionError, match=r"raft.wal begins behind entry 2, but there is no raft.snapshot with what was before"):
         trio.run(die_everywhere, CutsFirst)
 
@@ -146,7 +146,7 @@ def saved_files():
         (lambda _: snapshot(3, 1).encode(), "ends at entry 3"),
     ],
 )
-def test_a_snapshot_that_cannot_be_believed_is_refused_with_a_sentence(change, sentence):
+def test_a_corrupt_snapshot_is_refused_with_a_clear_error(change, sentence):
     disk = saved_files()
     disk.cached["raft.snapshot"] = change(disk.cached["raft.snapshot"])
     with pytest.raises(WalCorruptionError, match=sentence) as caught:
@@ -154,7 +154,7 @@ def test_a_snapshot_that_cannot_be_believed_is_refused_with_a_sentence(change, s
     assert "restore it from a copy" in str(caught.value)
 
 
-def test_a_backup_begins_a_new_host_and_overwrites_none():
+def test_a_backup_restores_only_to_an_empty_host():
     disk = Disk()
     backup = replace(snapshot(30, 4), members=("m1",))
     trio.run(RaftStorage(disk).restore, Snapshot.decode(backup.encode()))

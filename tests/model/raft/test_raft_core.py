@@ -29,7 +29,7 @@ def member(terms=(), term=0, vote=None, peers=("n2", "n3"), config=CONFIG, core=
 
 
 def elect(raft, now=1.0):
-    """Have it elected; its no-op is appended and its first round sent."""
+    """Elect the host, so that its no-op is appended and its first round is sent."""
     raft.tick(now)
     for pre in (True, False):
         for peer in raft._progress:
@@ -94,12 +94,12 @@ def test_a_vote_is_persisted_in_the_batch_that_sends_it():
     ("last", "last_term", "granted"),
     [(2, 2, True), (3, 2, True), (1, 3, True), (1, 2, False), (9, 1, False), (0, 0, False)],
 )
-def test_votes_and_pre_votes_go_only_to_logs_that_lack_nothing(last, last_term, granted):
+def test_votes_and_pre_votes_require_an_up_to_date_log(last, last_term, granted):
     for pre in (True, False):
         assert reply(member([1, 2]), 0, "n2", VoteRequest(5, last, last_term, pre)).granted is granted
 
 
-def test_nobody_helps_to_depose_a_leader_that_is_heard():
+def test_pre_votes_are_refused_while_the_leader_is_alive():
     raft = member()
     reply(raft, 1.0, "n2", Append(1, 0, 0, 0, 1))
     assert not reply(raft, 1.1, "n3", VoteRequest(2, 0, 0, True)).granted
@@ -137,7 +137,7 @@ def test_one_host_voting_twice_is_one_vote():
     assert raft.role is Role.LEADER
 
 
-def test_a_higher_term_ends_leadership_whatever_brings_it():
+def test_a_higher_term_in_any_message_ends_leadership():
     for message in (Append(9, 0, 0, 0, 1), AppendReply(9, False, 0, 1), VoteRequest(9, 0, 0), VoteReply(9, False)):
         raft = elect(member())
         raft.receive(1.0, "n2", message)
@@ -160,14 +160,14 @@ def test_election_timeouts_are_drawn_from_the_given_generator_and_range():
     assert all(0.15 <= deadline <= 0.3 for deadline in deadlines)
 
 
-def test_heartbeats_put_the_election_off():
+def test_heartbeats_postpone_the_election():
     raft = member()
     for beat in range(20):
         raft.receive(beat * 0.05, "n2", Append(1, 0, 0, 0, beat))
     assert raft.deadline >= 0.95 + 0.15
 
 
-def test_a_vote_that_was_given_puts_the_own_election_off():
+def test_granting_a_vote_resets_the_election_timer():
     raft = member()
     before = raft.deadline
     reply(raft, 0.1, "n2", VoteRequest(1, 0, 0))
@@ -185,7 +185,7 @@ def terms(raft):
     return [entry.term for entry in raft.log.slice(1)]
 
 
-def test_entries_are_taken_when_they_follow_and_persisted_before_the_answer():
+def test_matching_entries_are_persisted_before_the_reply():
     raft = member([1])
     raft.receive(0, "n2", Append(1, 1, 1, 0, 1, (Entry(1, "a"), Entry(1, "b"))))
     effects = raft.take()
@@ -238,7 +238,7 @@ def test_a_deposed_leaders_append_is_refused_with_the_new_term():
     assert raft.leader is None
 
 
-def test_strangers_are_ignored():
+def test_non_members_are_ignored():
     raft = member()
     raft.receive(0, "n9", VoteRequest(8, 9, 9))
     assert raft.take() is None
@@ -252,6 +252,6 @@ def test_strangers_are_ignored():
     "wrong",
     [{"heartbeat": 0}, {"heartbeat": 0.2}, {"election_timeout": (0.3, 0.2)}, {"append_batch": 0}],
 )
-def test_parameters_that_make_no_sense_are_refused(wrong):
+def test_invalid_parameters_are_refused(wrong):
     with pytest.raises(ValueError, match=r"must be positive|at least 1"):
         Config(**wrong)

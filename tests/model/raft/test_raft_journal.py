@@ -1,4 +1,4 @@
-"""Raft in the simulator: a replicated list whose hosts are killed anywhere while they compact its log, and come and go."""
+"""Raft in the simulator: a replicated list under crashes, compaction and membership changes."""
 
 import pytest
 import trio
@@ -132,7 +132,7 @@ def failures(scenario, count, first=0):
             yield number, record.failure.name
 
 
-def test_it_keeps_every_promise():
+def test_the_journal_satisfies_every_property():
     assert list(failures(Replicated, effort(6, 1_000))) == []
 
 
@@ -160,7 +160,7 @@ class WithoutOrder(Journal):
     ("broken", "found_by", "first"),
     [(WithoutSessions, "NoDuplicates(listing)", 7), (WithoutOrder, "NoCrash", 14)],  # where it was found first, to be quick
 )
-def test_without_one_rule_of_snapshots_it_does_not(broken, found_by, first):
+def test_a_broken_snapshot_rule_violates_a_property(broken, found_by, first):
     scenario = type("Broken", (Replicated,), {"journal": broken})
     _, name = next(failures(scenario, 100, first))
     assert name == found_by

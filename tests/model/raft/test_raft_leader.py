@@ -1,4 +1,4 @@
-"""Each rule of a leader, by itself: what it appends, commits and lets be read."""
+"""The leader's rules for appending, committing and reading, one at a time."""
 
 import pytest
 from test_raft_core import elect, member, replies
@@ -13,7 +13,7 @@ from killpoint.model.raft import (
 )
 
 
-def test_a_new_leader_appends_a_no_op_and_says_so_to_everyone():
+def test_a_new_leader_appends_and_broadcasts_a_no_op():
     raft = member([1, 1])
     raft.tick(raft.deadline)
     raft.receive(0.3, "n2", VoteReply(2, True, True))
@@ -24,7 +24,7 @@ def test_a_new_leader_appends_a_no_op_and_says_so_to_everyone():
     assert effects.messages == [(peer, Append(2, 2, 1, 0, 1, (Entry(2),))) for peer in ("n2", "n3")]
 
 
-def test_figure_8_an_entry_of_an_earlier_term_is_committed_only_under_one_of_the_own():
+def test_figure_8_an_old_entry_commits_only_through_one_of_the_current_term():
     raft = elect(member([1, 2]))
     raft.receive(1.0, "n2", AppendReply(3, True, 2, 1))
     assert raft.commit == 0
@@ -44,7 +44,7 @@ def test_a_majority_commits_and_followers_hear_of_it_at_once():
     assert [(to, message.commit) for to, message in raft.take().messages] == [("n2", 1), ("n3", 1)]
 
 
-def test_a_batch_carries_at_most_so_many_entries_and_the_answer_brings_the_next():
+def test_batches_are_limited_and_each_reply_triggers_the_next():
     raft = elect(member(config=Config(append_batch=2)))
     raft.receive(1.0, "n2", AppendReply(1, True, 1, 1))
     raft.take()
@@ -68,7 +68,7 @@ def test_a_rejection_moves_the_leader_back_by_terms_not_by_single_entries():
     assert len(message.entries) == 51
 
 
-def test_answers_that_were_overtaken_do_not_move_the_leader_back():
+def test_stale_replies_do_not_move_the_leader_back():
     raft = elect(member([1, 1, 1]))
     raft.receive(1.0, "n2", AppendReply(2, True, 4, 1))
     raft.take()
@@ -79,7 +79,7 @@ def test_answers_that_were_overtaken_do_not_move_the_leader_back():
     assert (message.previous, len(message.entries)) == (4, 1)
 
 
-def test_a_lost_append_is_found_out_by_the_next_heartbeat():
+def test_a_lost_append_is_detected_by_the_next_heartbeat():
     raft = elect(member())
     raft.receive(1.0, "n2", AppendReply(1, True, 1, 1))
     raft.take()
@@ -159,11 +159,11 @@ def test_a_read_waits_for_a_round_that_began_after_it():
     assert {message.round for _, message in effects.messages} == {2}
     raft.receive(1.02, "n2", AppendReply(1, True, 1, 1))
     assert raft.take() is None
-    raft.receive(1.02, "n3", AppendReply(1, False, 1, 2, 0, 0))  # whoever answers in our term confirms, agreed or not
+    raft.receive(1.02, "n3", AppendReply(1, False, 1, 2, 0, 0))  # any reply in the current term confirms leadership, even a rejection
     assert raft.take().reads == [Read(7, 1)]
 
 
-def test_a_read_waits_until_an_entry_of_the_own_term_is_committed():
+def test_a_read_waits_for_a_commit_in_the_current_term():
     raft = elect(member([1, 1]))
     raft.read(1.0, 7)
     raft.receive(1.0, "n2", AppendReply(2, True, 2, 1))
@@ -174,7 +174,7 @@ def test_a_read_waits_until_an_entry_of_the_own_term_is_committed():
     assert raft.take().reads == [Read(7, 3)]
 
 
-def test_an_answer_to_an_earlier_round_that_comes_late_takes_nothing_back():
+def test_a_late_reply_to_an_earlier_round_undoes_nothing():
     raft = elect(member(peers=("n2", "n3", "n4", "n5")))
     for peer in ("n2", "n3"):
         raft.receive(1.0, peer, AppendReply(1, True, 1, 1))

@@ -5,7 +5,7 @@ from random import Random
 from killpoint.model.raft import Entry, Log
 
 
-def test_it_is_a_list_of_entries_from_1_on():
+def test_the_log_behaves_like_a_list_indexed_from_1():
     rng = Random(3)
     for _ in range(300):
         log, plain = Log(), []

@@ -1,4 +1,4 @@
-"""Hosts come and go, one at a time, while the cluster works."""
+"""Hosts are added and removed one at a time while the cluster keeps working."""
 
 import pytest
 import trio
@@ -22,7 +22,7 @@ from killpoint.model.raft import (
 )
 
 
-def test_hosts_come_and_go_one_at_a_time():
+def test_hosts_are_added_and_removed_one_at_a_time():
     async def scenario(cluster):
         leader = await cluster.leader()
         for number in range(12):
@@ -50,7 +50,7 @@ def others(cluster, leader):
     return [name for name in cluster.hosts if name != leader.host.name]
 
 
-def test_a_host_that_is_dead_is_not_added_and_nobody_waits_for_it():
+def test_a_dead_host_is_not_added_and_blocks_nothing():
     async def scenario(cluster):
         leader = await cluster.leader()
         with pytest.raises(MembershipError, match="n4 does not answer"):
@@ -61,7 +61,7 @@ def test_a_host_that_is_dead_is_not_added_and_nobody_waits_for_it():
     simulate(scenario, spares=1)
 
 
-def test_changes_that_make_no_sense_are_refused_with_a_sentence():
+def test_invalid_changes_are_refused_with_a_clear_error():
     async def scenario(cluster):
         leader = await cluster.leader()
         for change, sentence in (
@@ -114,7 +114,7 @@ def test_a_leader_that_removes_itself_leads_until_that_is_committed():
 
 
 @pytest.mark.parametrize("pre_vote", [True, False])
-def test_hosts_that_were_removed_disturb_nobody(pre_vote):
+def test_removed_hosts_do_not_disrupt_the_cluster(pre_vote):
     async def scenario(cluster):
         leader = await cluster.leader()
         gone = others(cluster, leader)[0]
@@ -151,7 +151,7 @@ def test_a_host_that_was_removed_and_comes_back_is_a_member_like_others():
 # ---- the rules, one by one
 
 
-def test_no_change_before_an_entry_of_the_own_term_is_committed_nor_during_another():
+def test_a_change_needs_a_commit_in_this_term_and_no_pending_change():
     raft = elect(member([1, 1]))
     assert raft.change_members(1.0, ("n1", "n2")) is None
     raft.receive(1.0, "n2", AppendReply(2, True, 3, 1))
@@ -165,7 +165,7 @@ def test_no_change_before_an_entry_of_the_own_term_is_committed_nor_during_anoth
     assert raft.change_members(1.0, ("n1", "n2", "n3")) == (5, 2)
 
 
-def test_a_change_that_is_truncated_did_not_happen():
+def test_truncating_a_change_undoes_it():
     raft = member([1])
     raft.receive(0, "n2", Append(1, 1, 1, 0, 1, (Entry(1, Members(("n1", "n2"))),)))
     assert raft.members == ("n1", "n2")
@@ -174,7 +174,7 @@ def test_a_change_that_is_truncated_did_not_happen():
     assert raft.leader == "n3"
 
 
-def test_a_candidate_that_we_do_not_know_gets_a_vote_if_it_knows_us_and_we_hear_from_no_leader():
+def test_an_unknown_candidate_gets_a_vote_if_it_lists_the_voter_and_no_leader_is_alive():
     request = CandidateRequest(5, 3, 2, False, ("n1", "n4"))
     assert reply(member([1, 1]), 0, "n4", request) == VoteReply(5, True)
     for ignored in (CandidateRequest(5, 3, 2, False, ("n2", "n4")), VoteRequest(5, 3, 2)):
@@ -193,7 +193,7 @@ def test_a_member_that_lost_its_disk_has_no_vote_until_it_was_added_again():
     assert raft.take() is None
 
 
-def test_a_host_that_waits_to_be_added_stands_for_no_election():
+def test_a_joining_host_does_not_campaign():
     raft = member(peers=None)
     for _ in range(5):
         raft.tick(raft.deadline)

@@ -1,4 +1,4 @@
-"""A Raft member as a program: what it answers, what it survives, what it says, and when."""
+"""`RaftNode`: its results, crash recovery, observations and timing."""
 
 from itertools import pairwise
 
@@ -21,7 +21,7 @@ from killpoint.model.wal import scan
 
 
 def journals(cluster):
-    """What the state machines of all hosts were given, in their order."""
+    """Return the commands that each host's state machine applied, in order."""
     return [cluster.nodes[name].machine.commands for name in cluster.names]
 
 
@@ -38,7 +38,7 @@ def test_a_command_is_applied_everywhere_and_answered_with_its_result():
     simulate(scenario)
 
 
-def test_who_does_not_lead_says_who_does():
+def test_a_follower_names_the_leader():
     async def scenario(cluster):
         leader = await cluster.leader()
         await trio.sleep(0.05)
@@ -51,7 +51,7 @@ def test_who_does_not_lead_says_who_does():
     simulate(scenario)
 
 
-def test_before_recovery_nobody_leads():
+def test_no_host_leads_before_recovery():
     async def scenario(cluster):
         node = RaftNode(cluster.hosts["n1"], None)
         with pytest.raises(NotLeaderError, match="no leader is known"):
@@ -62,7 +62,7 @@ def test_before_recovery_nobody_leads():
     simulate(scenario)
 
 
-def test_an_isolated_leader_gives_up_and_does_not_know_about_its_command():
+def test_an_isolated_leader_steps_down_with_an_unknown_outcome():
     async def scenario(cluster):
         leader = await cluster.leader()
         cluster.isolate(leader.host.name)
@@ -89,7 +89,7 @@ def test_an_isolated_leader_gives_up_and_does_not_know_about_its_command():
     simulate(scenario)
 
 
-def test_what_was_acknowledged_survives_a_power_loss_of_all_hosts():
+def test_acknowledged_commands_survive_a_power_loss_of_all_hosts():
     async def scenario(cluster):
         for round_ in range(4):
             leader = await cluster.leader()
@@ -105,7 +105,7 @@ def test_what_was_acknowledged_survives_a_power_loss_of_all_hosts():
     simulate(scenario)
 
 
-def test_a_retried_request_takes_effect_once_whoever_leads_and_after_restarts_too():
+def test_a_retried_request_takes_effect_once_across_leaders_and_restarts():
     async def scenario(cluster):
         leader = await cluster.leader()
         first = await leader.propose(Request("c1", 1, "issue"))
@@ -141,7 +141,7 @@ def test_a_read_sees_what_was_acknowledged_before_it_even_on_a_new_leader():
     simulate(scenario)
 
 
-def test_cancelling_whoever_waits_does_no_harm():
+def test_cancelling_a_waiting_task_is_safe():
     async def scenario(cluster):
         leader = await cluster.leader()
         for _ in range(5):
@@ -189,7 +189,7 @@ def test_a_disk_slower_than_every_timer_makes_no_busy_loop():
     simulate(scenario)
 
 
-def test_an_idle_cluster_sends_four_messages_per_heartbeat_and_tells_nothing():
+def test_an_idle_cluster_sends_four_messages_per_heartbeat_and_observes_nothing():
     async def scenario(cluster):
         leader = await cluster.leader()
         await leader.propose("x")
@@ -203,7 +203,7 @@ def test_an_idle_cluster_sends_four_messages_per_heartbeat_and_tells_nothing():
     simulate(scenario)
 
 
-def test_what_is_told_of_a_command_on_its_way():
+def test_the_observations_made_for_one_command():
     async def scenario(cluster):
         leader = await cluster.leader()
         await trio.sleep(0.5)
@@ -222,7 +222,7 @@ def test_what_is_told_of_a_command_on_its_way():
     simulate(scenario)
 
 
-def test_a_restarted_host_tells_its_whole_log():
+def test_a_restarted_host_reports_its_whole_log():
     async def scenario(cluster):
         leader = await cluster.leader()
         await leader.propose("x")
@@ -243,7 +243,7 @@ def test_a_restarted_host_tells_its_whole_log():
     simulate(scenario)
 
 
-def test_kill_points_are_crossed_at_every_step_of_a_command_in_order():
+def test_a_command_hits_the_kill_points_in_order():
     async def scenario(cluster):
         leader = await cluster.leader()
         await trio.sleep(0.5)
@@ -291,7 +291,7 @@ def test_a_leader_sends_heartbeats_from_the_first_moment_on():
 
 
 def durably_promised(host, body):
-    """Whether the host's disk, after a power loss now, still backs what it says."""
+    """Return True if the host's durable state supports the message that it is sending."""
     saved = immediately(RaftStorage(Frozen(dict(host.disk.durable))).recover())
     hard_state, last = saved.hard_state, len(saved.entries) + (saved.snapshot.index if saved.snapshot else 0)
     if isinstance(body, Append):

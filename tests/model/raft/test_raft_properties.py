@@ -10,7 +10,7 @@ ALL = (ElectionSafety(), LogMatching(), LeaderCompleteness(), StateMachineSafety
 
 
 def told(*lines):
-    """Events from (host, values) or (host, incarnation, values)."""
+    """Build events from (host, values) or (host, incarnation, values)."""
     return [Observe(index, index / 10, line[0], line[1] if len(line) == 3 else 1, line[-1]) for index, line in enumerate(lines)]
 
 
@@ -24,7 +24,7 @@ def leads(term):
 
 
 def judge(prop, events):
-    """The verdict and the event at which it fell; online and offline must agree."""
+    """Return the verdict and the event that decided it.  Online and offline checking must agree."""
     monitor = prop.start()
     for event in events:
         if (verdict := monitor.feed(event)) is not None:
@@ -35,7 +35,7 @@ def judge(prop, events):
 
 
 def fails(prop, kind, *lines):
-    """It fails so, at the last event and not before, and no other property minds."""
+    """Assert that only `prop` fails, with this evidence kind and at the last event."""
     verdict, at = judge(prop, told(*lines))
     assert verdict.status is Status.INVALID
     assert (verdict.name, verdict.evidence.kind) == (type(prop).__name__, kind)
@@ -44,7 +44,7 @@ def fails(prop, kind, *lines):
     return verdict
 
 
-def test_they_are_properties_with_names():
+def test_the_raft_properties_have_names():
     for prop in ALL:
         assert isinstance(prop, Property)
         assert prop.name == type(prop).__name__
@@ -52,7 +52,7 @@ def test_they_are_properties_with_names():
         assert verdict_of(prop, [Incident(0, 0.0, "kill", "n1")]).status is Status.VALID
 
 
-def test_an_ordinary_life_is_valid():
+def test_an_ordinary_run_is_valid():
     events = told(
         ("n1", {"role": "follower", "term": 0, "leader": None}),
         ("n1", {"role": "candidate", "term": 1}),
@@ -96,8 +96,8 @@ def test_two_leaders_in_a_term():
     assert "one of these rules was broken: a member votes once" in verdict.evidence.lines[2]  # which one, the record does not show
 
 
-def test_a_host_that_leads_the_same_term_again_after_a_restart_is_not_told_as_two_leaders():
-    """Nobody need have voted twice for that: who has lost its term, and nothing else, gets the same votes once more."""
+def test_a_host_that_leads_a_term_twice_is_not_reported_as_two_leaders():
+    """This needs no double vote: a host that lost only its term gets the same votes again."""
     verdict = fails(ElectionSafety(), "two-leaders", ("n1", 1, leads(4)), ("n1", 2, {"role": "follower"}), ("n1", 2, leads(4)))
     assert verdict.reason == "n1 became leader of term 4 twice, before and after a restart"
     assert "again, after a restart" in verdict.evidence.lines[1]
@@ -105,13 +105,13 @@ def test_a_host_that_leads_the_same_term_again_after_a_restart_is_not_told_as_tw
     assert "votes once" not in verdict.evidence.lines[2]
 
 
-def test_a_leader_that_says_other_things_is_no_second_leader():
+def test_further_observations_by_a_leader_are_not_a_second_leader():
     other = {"phase": "commit"}
     events = told(("n1", leads(1)), ("n1", other), ("n1", {"role": "leader"}), ("n1", leads(2)), ("n1", 2, {"term": 2}))
     assert judge(ElectionSafety(), events)[1] is None
 
 
-def test_the_same_entry_behind_different_logs():
+def test_the_same_entry_after_different_prefixes():
     verdict = fails(
         LogMatching(),
         "log-mismatch",
@@ -132,12 +132,12 @@ COMMITTED = (("n1", leads(1) | log(1, "1a", "1b")), ("n1", {"commit": 2}))
 
 
 @pytest.mark.parametrize("short", [log(1), log(1, "1a"), log(1, "1a", "2x")])
-def test_a_later_leader_without_what_was_committed(short):
+def test_a_later_leader_that_lacks_a_committed_entry(short):
     verdict = fails(LeaderCompleteness(), "leader-lacks-committed", *COMMITTED, ("n2", short), ("n2", leads(2)))
     assert verdict.reason == "n2 led term 2 without the log up to index 2, which n1 took for committed in term 1"
 
 
-def test_who_committed_too_early_is_named_beside_the_leader_that_lacks_the_entry():
+def test_the_evidence_names_the_host_that_committed_too_early():
     """Figure 8 of the Raft paper: n1 is wrong to commit an entry of term 2 in term 4, and n2 is elected rightly."""
     verdict = fails(
         LeaderCompleteness(),
@@ -150,7 +150,7 @@ def test_who_committed_too_early_is_named_beside_the_leader_that_lacks_the_entry
     assert "only what a majority has stored is committed, up to an entry of the leader's own term" in verdict.evidence.lines[2]
 
 
-def test_a_commit_that_is_told_after_a_later_leader_was_elected_without_it():
+def test_a_commit_reported_after_a_later_leader_was_elected_without_it():
     verdict = fails(
         LeaderCompleteness(),
         "leader-lacks-committed",
@@ -162,13 +162,13 @@ def test_a_commit_that_is_told_after_a_later_leader_was_elected_without_it():
     assert verdict.evidence.hosts == ("n2", "n1")
 
 
-def test_leaders_of_the_same_term_or_earlier_ones_need_not_have_it():
+def test_leaders_of_the_same_or_earlier_terms_need_not_have_a_committed_entry():
     assert judge(LeaderCompleteness(), told(*COMMITTED, ("n2", leads(1)), ("n3", leads(0))))[1] is None
     follower = told(("n3", {"term": 5} | log(1, "1a", "1b")), ("n3", {"commit": 2}), ("n2", leads(5)))
     assert judge(LeaderCompleteness(), follower)[1] is None
 
 
-def test_a_commit_beyond_what_was_told_of_the_log_is_not_held_against_anybody():
+def test_a_commit_beyond_the_reported_log_is_not_a_violation():
     assert judge(LeaderCompleteness(), told(("n1", leads(1)), ("n1", {"commit": 7}), ("n2", leads(2))))[1] is None
 
 
@@ -197,7 +197,7 @@ def test_batches_that_end_at_different_indices_are_compared_where_they_overlap()
     assert "at index 2" in verdict.reason
 
 
-def test_hosts_that_have_applied_less_than_others_are_not_said_to_have_applied_the_same():
+def test_lagging_hosts_are_not_reported_as_having_applied_the_same():
     events = told(("n1", log(1, "1a", "1b")), ("n1", {"applied": (2, "b")}), ("n2", log(1, "1a")), ("n2", {"applied": (1, "a")}))
     reason = verdict_of(StateMachineSafety(), events).reason
     assert reason == "no two hosts applied different entries at one index, and none removed what it had applied"
@@ -223,7 +223,7 @@ def covers(index, entry, *behind):
     return {"snapshot": (index, int(entry[:-1]), entry[-1])} | log(index + 1, *behind)
 
 
-def test_a_life_with_snapshots_is_valid():
+def test_a_run_with_snapshots_is_valid():
     events = told(
         ("n1", log(1, "1a", "1b", "1c") | leads(1)),
         ("n2", log(1, "1a", "1b", "1c")),
@@ -245,7 +245,7 @@ def test_a_life_with_snapshots_is_valid():
     assert [judge(prop, events)[1] for prop in ALL] == [None] * len(ALL)
 
 
-def test_a_cluster_that_began_with_a_backup_is_judged_from_there_on():
+def test_a_restored_cluster_is_checked_from_its_snapshot_on():
     begun = (("n1", covers(9, "4i")), ("n2", covers(9, "4i")), ("n1", {"applied": (9, "i")}), ("n2", {"applied": (9, "i")}))
     assert [judge(prop, told(*begun))[1] for prop in ALL] == [None] * len(ALL)
     fails(StateMachineSafety(), "applied-differs", *begun, ("n3", covers(9, "5x")), ("n3", {"applied": (9, "x")}))
@@ -260,8 +260,8 @@ def test_a_snapshot_of_another_log():
     "elected",
     [
         covers(1, "1a"),  # it ends too early
-        covers(1, "1a", "2x"),  # behind the snapshot there is something else
-        covers(3, "2y"),  # under the snapshot there is: n3 has told what leads to y
+        covers(1, "1a", "2x"),  # a different entry follows the snapshot
+        covers(3, "2y"),  # the snapshot covers a different entry, as n3's log shows
     ],
 )
 def test_a_later_leader_whose_compacted_log_lacks_what_was_committed(elected):
@@ -312,10 +312,10 @@ def test_a_host_that_comes_back_without_the_end_of_its_log(rest):
     assert ("came back with a log that ended at 1 at" if rest else "came back with an empty log at") in verdict.evidence.lines[1]
 
 
-def test_a_host_may_come_back_with_a_log_of_which_it_had_not_told():
+def test_a_host_may_restart_with_entries_that_it_had_not_reported():
     events = told(
         ("n1", {"term": 1} | log(1, "1a", "1b", "1c")),
-        ("n1", 2, {"phase": "recovery"}),  # and dies again before it has told of anything
+        ("n1", 2, {"phase": "recovery"}),  # and crashes again before reporting anything
         ("n1", 3, log(1, "1a", "2x")),
         ("n1", 3, {"term": 2}),
         ("n1", 4, log(1, "1a", "2x", "2y")),
@@ -335,7 +335,7 @@ def test_a_host_votes_anew_in_another_term():
     assert judge(PersistentState(), told(*(("n1", life, {"vote": vote}) for life, vote in votes)))[1] is None
 
 
-def test_nothing_is_demanded_of_persistent_state_after_damage():
+def test_persistent_state_is_not_checked_after_corruption():
     rot = Incident(1, 0.1, "strike", None, {"fault": "bit-rot"})
     first, second = told(("n1", {"term": 5}), ("n1", 2, {"term": 1}))
     verdict = verdict_of(PersistentState(not_after=frozenset({"bit-rot"})), [first, rot, second])

@@ -1,4 +1,4 @@
-"""A host knows soon that it has lost its majority, and never thinks so in an ordinary election."""
+"""A host quickly detects that it lost its majority, and an ordinary election causes no false alarm."""
 
 import pytest
 import trio
@@ -8,15 +8,15 @@ from killpoint.model.raft import Config
 
 
 def without(cluster):
-    """The hosts that know of no majority."""
+    """Return the hosts that report no quorum."""
     return [name for name in cluster.hosts if not cluster.nodes[name].has_quorum]
 
 
 @pytest.mark.parametrize("pre_vote", [True, False])
 @pytest.mark.parametrize("n", [3, 5])
-def test_it_is_never_lost_in_an_ordinary_election(n, pre_vote):
+def test_quorum_is_not_lost_in_an_ordinary_election(n, pre_vote):
     async def scenario(cluster):
-        looks = elections = 0  # times at which somebody looked, and at which nobody led
+        looks = elections = 0  # the number of samples, and of samples without a leader
         for _ in range(30):
             leader = (await cluster.leader()).host.name
             cluster.power_loss(leader)
@@ -66,7 +66,7 @@ def test_a_follower_that_is_cut_off_knows_after_one_round_of_votes():
     simulate(scenario)
 
 
-def test_whoever_is_left_of_a_majority_knows_and_knows_when_it_is_back():
+def test_survivors_detect_the_loss_and_the_return_of_a_majority():
     async def scenario(cluster):
         await cluster.leader()
         cluster.power_loss("n1", "n2")

@@ -1,4 +1,4 @@
-"""Raft's promises hold under thousands of random schedules, and each rule of the core is needed for that."""
+"""Raft's safety properties hold under thousands of random schedules, and fail if any rule of the core is removed."""
 
 import collections
 
@@ -18,7 +18,7 @@ def run(seed, steps=300, **kwargs):
     return network
 
 
-def test_a_host_that_lost_what_it_had_acknowledged_is_told_so():
+def test_a_host_that_lost_acknowledged_entries_is_notified():
     for seed in range(40):
         network = run(seed)
         network.calm()
@@ -42,7 +42,7 @@ def test_three_hosts_are_safe_under_500_schedules_of_loss_duplication_reordering
         committed += network.commit
         answered += network.answered
         terms += max(raft.term for raft in network.rafts.values())
-    # It is no walk in the park, and still things happen.
+    # The schedules must be hard and must still make progress.
     assert committed > 500 * 8
     assert answered > 500 * 2
     assert terms > 500 * 6
@@ -80,7 +80,7 @@ def test_compaction_and_changing_members_are_safe_under_250_schedules(part):
     assert committed > 250 * 6
 
 
-def test_when_faults_end_whoever_is_a_member_has_everything_whatever_was_compacted():
+def test_when_faults_end_every_member_catches_up_despite_compaction():
     installed = 0
     for seed in range(30):
         network = run(seed, n=3, snapshots=True, spares=2)

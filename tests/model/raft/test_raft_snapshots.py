@@ -1,4 +1,4 @@
-"""Snapshots: what they hold, who gets them, and what survives while they are taken."""
+"""Raft snapshots: their contents, transfer and crash safety."""
 
 import pytest
 import trio
@@ -16,7 +16,7 @@ def journals(cluster):
     return [cluster.nodes[name].machine.commands for name in cluster.names]
 
 
-def test_the_log_is_cut_behind_a_snapshot_and_everything_survives_a_power_loss_of_all_hosts():
+def test_a_compacted_log_survives_a_power_loss_of_all_hosts():
     async def scenario(cluster):
         expected = []
         for round_ in range(4):
@@ -35,7 +35,7 @@ def test_the_log_is_cut_behind_a_snapshot_and_everything_survives_a_power_loss_o
     simulate(scenario, config=COMPACTING)
 
 
-def test_a_follower_that_was_away_for_long_gets_a_snapshot_in_parts():
+def test_a_lagging_follower_gets_a_snapshot_in_chunks():
     async def scenario(cluster):
         leader = await cluster.leader()
         away = next(name for name in cluster.names if name != leader.host.name)
@@ -129,7 +129,7 @@ def test_a_state_machine_without_snapshots_keeps_its_whole_log_and_says_why():
     simulate(scenario, config=COMPACTING)
 
 
-def test_a_leader_keeps_what_a_follower_that_answers_still_lacks_but_not_for_ever():
+def test_a_leader_keeps_a_bounded_log_for_a_responsive_lagging_follower():
     raft = elect(member(config=Config(snapshot_every=10)))
     raft.receive(1.0, "n2", AppendReply(1, True, 1, 1))
     raft.receive(1.0, "n3", AppendReply(1, True, 1, 1))

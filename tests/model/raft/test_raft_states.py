@@ -1,4 +1,4 @@
-"""Every state of a small Raft cluster holds, and each thing that must hold is missed if a rule of the protocol is."""
+"""The invariants hold in every state of a small Raft cluster, and removing a protocol rule violates one."""
 
 import pytest
 
@@ -10,14 +10,14 @@ from killpoint.properties.verdict import Status
 
 
 @pytest.mark.parametrize("bounds", [{}, {"restarts": 1, "reads": 0}, {"elections": 1, "commands": 2}])
-def test_every_state_holds(bounds):
+def test_the_invariants_hold_in_every_state(bounds):
     visited = visit(RaftStates(**bounds))
     assert visited.status is Status.VALID
     assert visited.states > 1000
 
 
 class VotesTwice(Raft):
-    """Has a vote for everybody who asks."""
+    """Grants every vote request."""
 
     __slots__ = ()
 
@@ -44,7 +44,7 @@ class ReadsEarly(Raft):
 
 
 class TrustsAnOldRound(Raft):
-    """Takes answers from before the read for a sign that it still leads."""
+    """Confirms a read with replies from before the read began."""
 
     __slots__ = ()
 
@@ -63,7 +63,7 @@ class TrustsAnOldRound(Raft):
         (TrustsAnOldRound, "answers a read from entry 1, but entry 2 was committed before the read began"),
     ],
 )
-def test_a_rule_that_is_missing_shows(core, wrong):
+def test_a_missing_rule_is_detected(core, wrong):
     visited = visit(RaftStates(core))
     assert wrong in visited.wrong
     assert "stands for election" in visited.path[0]

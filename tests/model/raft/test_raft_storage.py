@@ -12,7 +12,7 @@ from killpoint.model.wal import WalCorruptionError, WalFile
 
 
 def after(*steps, disk=None, **kwargs):
-    """What is recovered after these saves and a power loss."""
+    """Return the state recovered after these saves and a power loss."""
     disk = disk or Disk()
 
     async def save():
@@ -90,7 +90,7 @@ def test_a_record_that_does_not_fit_those_before_it_is_corruption():
         after(disk=wal_of(gap))
 
 
-def test_fuzz_20000_records_give_a_state_or_a_sentence():
+def test_fuzz_20000_records_give_a_state_or_a_clear_error():
     rng = random.Random(5)
     record = RaftStorage(Disk()).record(Persist(HardState(3, "n1"), 1, (Entry(3), Entry(3, Request("c", 1, ("a", b"b"))))))
     states = sentences = 0

@@ -1,4 +1,4 @@
-"""Each way in which a log may take something back is seen, and told with its host and its events."""
+"""The properties detect each way of rewriting the log, and name the host and the events."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ A, B, C, D = (bytes([number]) * 32 for number in range(4))
 
 
 def published(*batches: tuple[int, tuple[bytes, ...], tuple[int, bytes]], host: str = "log") -> list[Observe]:
-    """What a log's host observes: first leaf, leaves, checkpoint."""
+    """Build a log host's observations from (first leaf, leaves, checkpoint) batches."""
     return [
         Observe(7 * number, 0.1 * number, host, 1, {"leaves": (first, leaves), "checkpoint": checkpoint})
         for number, (first, leaves, checkpoint) in enumerate(batches, 1)
@@ -43,7 +43,7 @@ def test_a_log_that_grows_is_valid_and_may_repeat_itself() -> None:
         ((2, (), tree(A, C)), "root-differs", "whose root is not that of the leaves that were published"),
     ],
 )
-def test_what_is_taken_back_is_seen(second: tuple[int, tuple[bytes, ...], tuple[int, bytes]], kind: str, reason: str) -> None:
+def test_a_rewritten_log_is_detected(second: tuple[int, tuple[bytes, ...], tuple[int, bytes]], kind: str, reason: str) -> None:
     verdict = judged(AppendOnly(), *published((0, (A, B), tree(A, B)), second))
     assert reason in verdict.reason
     assert verdict.evidence is not None
@@ -60,14 +60,14 @@ def test_a_first_checkpoint_that_is_wrong_contradicts_nothing_earlier() -> None:
     assert judged(AppendOnly()).reason == "no checkpoint was published"
 
 
-def test_a_second_leaf_is_seen() -> None:
+def test_a_second_leaf_is_detected() -> None:
     verdict = judged(OneLeafPerDigest(), *published((0, (A, B), tree(A, B)), (2, (C, A), tree(A, B, C, A))))
     assert verdict.reason == "digest 00000000 is leaf 0 of the log, and leaf 3 as well"
     lines = ("0.100 s   log publishes 00000000 as leaf 0", "0.200 s   log publishes 00000000 as leaf 3")
     assert verdict.evidence == Evidence("second-leaf", lines, (), (7, 14), ("log",))
 
 
-def test_two_hosts_that_publish_different_trees_are_seen() -> None:
+def test_two_hosts_that_publish_different_trees_are_detected() -> None:
     (one,), (other,) = published((0, (A,), tree(A))), published((0, (B,), tree(B)), host="log2")
     verdict = judged(AppendOnly(), one, other)
     assert verdict.evidence is not None
@@ -78,7 +78,7 @@ def test_two_hosts_that_publish_different_trees_are_seen() -> None:
     assert verdict.reason == "log published digest 00000000 as leaf 0, and log2 as leaf 1"
 
 
-def test_of_leaves_that_nobody_observed_only_the_roots_are_compared() -> None:
+def test_only_roots_are_compared_for_unobserved_leaves() -> None:
     verdict = judged(AppendOnly(), *published((2, (C,), tree(A, B, C)), (3, (D,), tree(A, B, C, D))))
     assert (verdict.status, verdict.reason) == ("unknown", "a checkpoint covers 4 leaves, and not all of them were observed")
     verdict = judged(AppendOnly(), *published((2, (C,), tree(A, B, C)), (2, (C,), tree(B, A, C))))

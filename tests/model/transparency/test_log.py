@@ -1,4 +1,4 @@
-"""The log's host is killed at every point, and takes nothing back; each rule that it follows is needed for that."""
+"""The transparency log stays append-only when it is killed at any point, and each of its rules is needed for that."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Logged(Scenario):
 
     @operation(number=unique)
     async def submit(self, client: Client, number: int) -> None:
-        """Until the log accepts."""
+        """Submit until the log accepts."""
         log = LogClient(client, timeout=0.1)
         while True:
             if await log.submit(digests_of(number)):
@@ -64,7 +64,7 @@ class Logged(Scenario):
 
     @operation(number=unique)
     async def receipts(self, client: Client, number: int) -> tuple[bytes, ...]:
-        """What the log gives, which convinces."""
+        """Fetch and verify the receipts."""
         digests = digests_of(number)
         found = await LogClient(client, timeout=0.1).receipts(digests, within=1.5)
         if len(found) < len(digests):
@@ -105,12 +105,12 @@ def broken(record: Record) -> dict[str, str]:
 
 
 def same_receipts(record: Record) -> bool:
-    """Whether who asked for the same digests got the same receipts, twice at least."""
+    """Return True if receipts were fetched at least twice and equal digests always got equal receipts."""
     results = [operation.result for operation in record.history.operations if operation.function == "receipts" and operation.ok]
     return len(results) == 2 and results[0] == results[1]
 
 
-def test_what_is_logged_can_be_proved() -> None:
+def test_logged_digests_get_valid_receipts() -> None:
     record = ran()
     assert [verdict.status for verdict in record.verdicts] == ["valid"] * 6, record.verdicts
     assert same_receipts(record)
@@ -120,7 +120,7 @@ BOUNDARIES = (*KILLPOINTS, "disk:write", "disk:fsync", "send")
 
 
 @pytest.mark.parametrize("event", BOUNDARIES)
-def test_a_crash_anywhere_takes_nothing_back(event: str) -> None:
+def test_a_crash_anywhere_loses_nothing_published(event: str) -> None:
     struck = 0
     for ordinal in range(1, effort(5, 12)):
         for fault in crashes():
@@ -136,7 +136,7 @@ def crashes() -> tuple[Fault, ...]:
     return (Kill(target="log", duration=0.05), *(PowerLoss(target="log", duration=0.05, keep=keep) for keep in keeps))
 
 
-def test_crashes_in_a_bad_network_take_nothing_back() -> None:
+def test_crashes_on_a_lossy_network_lose_nothing_published() -> None:
     noise = Noise(latency=3.0, loss=0.05, duplicate=0.1, reorder=0.1, tasks=0.3, disk=5.0)
     struck = 0
     for seed in range(effort(15, 300)):
@@ -189,7 +189,7 @@ class NeverSynced(TransparencyLog):
 
 
 class ForgetsAtRestart(TransparencyLog):
-    """Which digests have leaves is known of this incarnation only."""
+    """Detects duplicate digests only within one incarnation."""
 
     seen: frozenset[bytes] = frozenset()
 
@@ -200,7 +200,7 @@ class ForgetsAtRestart(TransparencyLog):
 
 
 class LatestCheckpoint(TransparencyLog):
-    """Every receipt speaks of the latest checkpoint."""
+    """Builds every receipt from the latest checkpoint."""
 
     def announce(self, first: int, size: int) -> None:
         super().announce(first, size)
@@ -212,7 +212,7 @@ def with_bug(bug: type[TransparencyLog]) -> type[Scenario]:
     return type("Buggy", (Logged,), {"hosts": {"log": transparency_log(SECRET, log=bug)}})
 
 
-def test_a_checkpoint_that_was_not_durable_is_taken_back() -> None:
+def test_an_unsynced_checkpoint_is_lost() -> None:
     record = ran(Inject(0.4, PowerLoss(target="log", duration=0.05)), scenario=with_bug(NeverSynced))
     assert broken(record)["AppendOnly"] == "tree-shrank"
 
@@ -222,7 +222,7 @@ def test_a_digest_that_was_forgotten_gets_a_second_leaf() -> None:
     assert broken(record) == {"OneLeafPerDigest": "second-leaf"}
 
 
-def test_a_receipt_that_follows_the_log_is_not_the_same() -> None:
+def test_a_receipt_from_the_latest_checkpoint_is_not_stable() -> None:
     assert not same_receipts(ran(scenario=with_bug(LatestCheckpoint)))
 
 
@@ -283,7 +283,7 @@ async def deaf(host: Host) -> None:
     await trio.sleep_forever()
 
 
-def test_a_client_lives_with_a_log_that_is_down() -> None:
+def test_a_client_tolerates_a_log_that_is_down() -> None:
     found: list[object] = []
 
     async def ask(host: Host) -> None:
@@ -308,7 +308,7 @@ def test_a_client_lives_with_a_log_that_is_down() -> None:
         (checkpoint_record(2, "note"), "a checkpoint of 2 leaves does not follow one of 0 in a log of 1"),
     ],
 )
-def test_a_record_that_makes_no_sense_is_named(record: bytes, sentence: str) -> None:
+def test_an_invalid_record_is_named_in_the_error(record: bytes, sentence: str) -> None:
     async def spoil(host: Host) -> None:
         wal = WalFile(host.disk, "transparency.wal")
         await wal.recover()

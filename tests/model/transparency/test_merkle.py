@@ -114,7 +114,7 @@ ENTRIES = st.lists(st.binary(max_size=3), min_size=1, max_size=70)
 @seed(1)
 @settings(max_examples=effort(60, 2000), deadline=None, database=None)
 @given(ENTRIES, st.data())
-def test_the_tree_is_what_the_definition_says(entries: list[bytes], data: st.DataObject) -> None:
+def test_the_tree_matches_the_reference_definition(entries: list[bytes], data: st.DataObject) -> None:
     tree = MerkleTree(entries)
     size = data.draw(st.integers(1, len(entries)))
     index = data.draw(st.integers(0, size - 1))
@@ -125,7 +125,7 @@ def test_the_tree_is_what_the_definition_says(entries: list[bytes], data: st.Dat
     assert tree.consistency_proof(old, size) == (*defined_subproof(old, part, True),)
 
 
-def test_every_proof_of_small_trees_convinces() -> None:
+def test_every_proof_of_small_trees_verifies() -> None:
     tree = MerkleTree(bytes([number]) for number in range(35))
     for size in range(36):
         for index in range(size):
@@ -140,7 +140,7 @@ OTHER = sha256(b"another hash").digest()
 @seed(2)
 @settings(max_examples=effort(150, 5000), deadline=None, database=None)
 @given(st.integers(2, 70), st.data())
-def test_a_proof_convinces_of_nothing_else(count: int, data: st.DataObject) -> None:
+def test_a_proof_verifies_no_other_claim(count: int, data: st.DataObject) -> None:
     tree = MerkleTree(bytes([number]) for number in range(count))
     size = data.draw(st.integers(2, count))
     index, old = data.draw(st.integers(0, size - 1)), data.draw(st.integers(1, size - 1))
@@ -179,7 +179,7 @@ def test_proofs_between_equal_or_empty_trees_are_empty() -> None:
     assert not verify_inclusion(leaf_hash(b""), 0, 0, (), EMPTY_ROOT)
 
 
-def test_what_a_tree_does_not_have_is_an_error() -> None:
+def test_out_of_range_arguments_raise() -> None:
     tree = MerkleTree(LEAVES)
     with pytest.raises(ValueError, match="a tree of 3 leaves has no leaf 3"):
         tree.inclusion_proof(3, 3)

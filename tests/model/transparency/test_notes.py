@@ -39,7 +39,7 @@ def test_the_published_checkpoint() -> None:
     assert found.text() == CHECKPOINT
 
 
-def test_a_note_is_what_the_specification_says_byte_by_byte() -> None:
+def test_a_note_matches_the_specification_byte_for_byte() -> None:
     key = Ed25519PrivateKey.from_private_bytes(SECRET)
     public = key.public_key().public_bytes_raw()
     key_id = sha256(b"log.example\x0a\x01" + public).digest()[:4]
@@ -80,12 +80,12 @@ SIGNED = sign_note("text\n", "log", SECRET)
         (SIGNED.replace(" log ", " l+g "), "cannot be the name of a key"),
         (SIGNED.replace(" log ", " l\u00a0g "), "cannot be the name of a key"),
         (SIGNED.replace(" log ", " log !"), "is not base64"),
-        (SIGNED + "\u2014 log AAAAAA==\n", "none are left"),
+        (SIGNED + "\u2014 log AAAAAA==\n", "too few for"),
         (SIGNED + "\u2014 log AAAAAAB=\n", "is not base64"),  # one of the spellings that decoders let pass
-        ("x" * 1_000_001, "is not read"),
+        ("x" * 1_000_001, "is too long"),
     ],
 )
-def test_what_is_no_note_is_refused(note: str, sentence: str) -> None:
+def test_a_malformed_note_is_refused(note: str, sentence: str) -> None:
     with pytest.raises(NoteError, match=sentence):
         parse_note(note)
 
@@ -93,13 +93,13 @@ def test_what_is_no_note_is_refused(note: str, sentence: str) -> None:
 @pytest.mark.parametrize(
     ("key", "sentence"),
     [
-        ("log", "no verifier key"),
+        ("log", "not a verifier key"),
         (EXAMPLE_KEY.replace("foo", "bar"), "was not copied completely"),
         (EXAMPLE_KEY.replace("+Ae", "+Be"), "only Ed25519"),
         ("log+00000000+AQ==", "has 0 bytes"),
     ],
 )
-def test_what_is_no_key_is_refused(key: str, sentence: str) -> None:
+def test_a_malformed_key_is_refused(key: str, sentence: str) -> None:
     with pytest.raises(NoteError, match=sentence):
         VerifierKey.decode(key)
 
@@ -117,12 +117,12 @@ def test_what_is_no_key_is_refused(key: str, sentence: str) -> None:
         ("log\n3\nAAAA\n", "has 3 bytes"),
     ],
 )
-def test_what_is_no_checkpoint_is_refused(text: str, sentence: str) -> None:
+def test_a_malformed_checkpoint_is_refused(text: str, sentence: str) -> None:
     with pytest.raises(NoteError, match=sentence):
         parse_checkpoint(text)
 
 
-def test_a_checkpoint_is_signed_by_the_name_that_it_gives() -> None:
+def test_a_checkpoint_is_signed_under_its_origin() -> None:
     checkpoint = Checkpoint("log", 3, sha256(b"root").digest(), ("extension",))
     note = sign_checkpoint(checkpoint, SECRET)
     assert open_checkpoint(note, PUBLIC) == checkpoint
@@ -138,13 +138,13 @@ NOTE = sign_checkpoint(Checkpoint("log", 11, TREE.root()), SECRET)
 RECEIPTS = tuple(Receipt(index, digest, TREE.inclusion_proof(index), NOTE) for index, digest in enumerate(DIGESTS))
 
 
-def test_receipts_convince_after_a_journey() -> None:
+def test_receipts_verify_after_a_round_trip() -> None:
     for digest, receipt in zip(DIGESTS, RECEIPTS, strict=True):
         assert Receipt.decode(receipt.encode()) == receipt
         assert verify_receipt(receipt, digest, PUBLIC) is None
 
 
-def test_the_first_thing_that_is_wrong_with_a_receipt_is_named() -> None:
+def test_the_first_failed_receipt_check_is_named() -> None:
     good = RECEIPTS[4]
     other_log = Receipt(5, good.digest, good.proof, sign_checkpoint(Checkpoint("log", 11, TREE.root()), OTHER))
     assert verify_receipt(other_log, DIGESTS[5], PUBLIC) == "checkpoint"
@@ -165,7 +165,7 @@ def test_the_first_thing_that_is_wrong_with_a_receipt_is_named() -> None:
         (b"index", b"\xff", "UTF-8"),
     ],
 )
-def test_what_is_no_receipt_is_refused(old: bytes, new: bytes, sentence: str) -> None:
+def test_a_malformed_receipt_is_refused(old: bytes, new: bytes, sentence: str) -> None:
     with pytest.raises(ReceiptError, match=sentence):
         Receipt.decode(RECEIPTS[4].encode().replace(old, new))
 
@@ -173,7 +173,7 @@ def test_what_is_no_receipt_is_refused(old: bytes, new: bytes, sentence: str) ->
 @seed(3)
 @settings(max_examples=300, deadline=None, database=None)
 @given(st.data())
-def test_a_changed_receipt_convinces_nobody(data: st.DataObject) -> None:
+def test_a_changed_receipt_does_not_verify(data: st.DataObject) -> None:
     whole = bytearray(RECEIPTS[9].encode())
     place = data.draw(st.integers(0, len(whole) - 1))
     whole[place] = data.draw(st.integers(0, 255).filter(lambda byte: byte != whole[place]))
@@ -184,7 +184,7 @@ def test_a_changed_receipt_convinces_nobody(data: st.DataObject) -> None:
     assert verify_receipt(found, DIGESTS[9], PUBLIC) is not None
 
 
-def test_anchoring_ends_once() -> None:
+def test_final_anchoring_states_cannot_change() -> None:
     pending, anchored, failed = Anchoring
     assert pending.to(anchored) is anchored
     assert pending.to(failed) is failed
