@@ -55,7 +55,7 @@ def halted(record: Record) -> str | None:
     """Return a failure message unless every minority node answered every poll with `PARTITION_MINORITY`."""
     polls = _polls(record)
     others = [f"{host} answered {word}" for minority, _ in polls for host, word in minority.items() if word != MINORITY]
-    return "; ".join(others) or (None if polls else "nobody was asked")
+    return "; ".join(others) or (None if polls else "no poll completed")
 
 
 def continued(record: Record) -> str | None:
@@ -63,7 +63,7 @@ def continued(record: Record) -> str | None:
     polls = _polls(record)
     if polls and all("issued" in majority.values() for _, majority in polls):
         return None
-    return "; ".join(f"{host} answered {word}" for _, majority in polls for host, word in majority.items()) or "nobody was asked"
+    return "; ".join(f"{host} answered {word}" for _, majority in polls for host, word in majority.items()) or "no poll completed"
 
 
 def split_brain(record: Record) -> str | None:

@@ -40,7 +40,7 @@ class Answers(msgspec.Struct, frozen=True):
         for one in _successful_calls(scene, "poll"):
             said = polled(one)
             return "; ".join(f"{host} answered {said.get(host)}" for host in scene.struck)
-        return "nobody was asked"
+        return "no poll completed"
 
 
 class Anchoring(msgspec.Struct, frozen=True):
@@ -60,7 +60,7 @@ class Anchoring(msgspec.Struct, frozen=True):
     def instead(self, scene: Scene) -> str:
         """Describe the number of unanchored documents at each `statuses` call."""
         looks = ", ".join(str(max(_unanchored(one), default=0)) for one in _successful_calls(scene, "statuses"))
-        return f"waiting to be anchored: {looks or 'nobody looked'}"
+        return f"waiting to be anchored: {looks or 'no status was read'}"
 
 
 def _unanchored(operation: Operation) -> list[int]:

@@ -1,7 +1,7 @@
 """The cluster acknowledges a request only for the document that it issued, and the properties notice if it does not."""
 
 import pytest
-from test_civictrust_explanations import judged
+from test_civictrust_explanations import check
 
 from killpoint import Call, Inject, Schedule
 from killpoint.model.civictrust.acknowledgements import Claim, KeyChange, KeyChangesHold, OneDocumentPerName, TheftIsInThePast
@@ -30,15 +30,15 @@ def test_a_stolen_key_is_replaced_though_the_leaders_clock_is_behind() -> None:
 
 def test_a_refused_repeat_is_a_violation() -> None:
     claim = Claim("lot-1", False, ("court", "Ada"), ("court", "Ada"))
-    assert judged(OneDocumentPerName(), ("claim", None, Outcome.OK, claim)).evidence.kind == "repeat-refused"
+    assert check(OneDocumentPerName(), ("claim", None, Outcome.OK, claim)).evidence.kind == "repeat-refused"
 
 
 def test_a_revocation_that_leaves_the_key_active_is_a_violation() -> None:
     change = KeyChange("notary", "aa", (("notary", "aa", "active"),))
-    assert judged(KeyChangesHold(), ("revoke", None, Outcome.OK, change)).evidence.kind == "revocation-ignored"
+    assert check(KeyChangesHold(), ("revoke", None, Outcome.OK, change)).evidence.kind == "revocation-ignored"
 
 
 def test_the_theft_time_is_not_checked_after_a_clock_fault() -> None:
     call = ("revoke", None, Outcome.OK, KeyChange("notary", "aa", (), 3600.0))
-    assert judged(TheftIsInThePast(), "kill", call).status is Status.INVALID
-    assert judged(TheftIsInThePast(), "clock-jump", call).reason == "0 calls of revoke were judged before the fault clock-jump"
+    assert check(TheftIsInThePast(), "kill", call).status is Status.INVALID
+    assert check(TheftIsInThePast(), "clock-jump", call).reason == "0 calls of revoke were judged before the fault clock-jump"

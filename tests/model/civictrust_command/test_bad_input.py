@@ -51,7 +51,7 @@ def test_a_document_of_100_megabytes(running, tmp_path):
 
 def test_keys_that_are_unknown_revoked_or_of_the_wrong_type(running, tmp_path):
     is_one_sentence(running.run("issue", "--issuer", "nobody", "--subject", "x"), "unknown issuer nobody")
-    is_one_sentence(running.run("keys", "revoke", "nobody"), "there is no key 'nobody'; there are registry, court")
+    is_one_sentence(running.run("keys", "revoke", "nobody"), "there is no key 'nobody'; the keys are registry, court")
     is_one_sentence(running.run("documents", "--signed-by", "nobody"), "there is no key 'nobody'")
     assert running.run("keys", "revoke", "court").code == 0
     is_one_sentence(running.run("issue", "--issuer", "court", "--subject", "x"), "the key of court is revoked")
@@ -59,7 +59,7 @@ def test_keys_that_are_unknown_revoked_or_of_the_wrong_type(running, tmp_path):
     pem.write_text("-----BEGIN RSA PRIVATE KEY-----\n")
     is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", pem), "key.pem", "not a JSON object")
     other = running.folder / "n1" / NODE
-    is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", other), "is no operator file")
+    is_one_sentence(running.run("issue", "--issuer", "registry", "--subject", "x", "--key", other), "not a civictrust operator file")
 
 
 def test_usage_and_folders(running, tmp_path):
