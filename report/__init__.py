@@ -1,4 +1,4 @@
-"""What people look at: space-time diagrams, tables, summaries.  Draws records; never imports model or explore."""
+"""Space-time diagrams, tables and summaries of recorded runs.  This package never imports `model` or `explore`."""
 
 import os
 
@@ -6,5 +6,5 @@ assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.report, not as {__name__}: a bare import makes a second copy of every class"
 )
 
-# In a clone this folder is reached through a link; debuggers know its files by the path that people open.
+# A clone reaches this folder through a symbolic link.  Resolve it, so that debuggers see the paths that editors open.
 __path__[:] = map(os.path.realpath, __path__)

@@ -1,26 +1,27 @@
-"""The results of a campaign in lines for a terminal, and as a page without scripts."""
+"""Render the results of a campaign as terminal lines and as a script-free HTML page."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 import msgspec
 
 from .formatting import clean, counted
-from .page import asset, safe
+from .page import render_template
 from .stats import Tally
 
 __all__ = ["CampaignReport", "Group", "campaign_page", "failure_lines", "seed_lines"]
 
 SEEDS = 8
-"""Seeds that are listed one by one."""
+"""The most seeds that are listed individually."""
 
 
 class Group(msgspec.Struct, frozen=True):
-    """Failures with the same property and kind of evidence, `times` in all, with so many `seeds`.
+    """The failures that share a property and an evidence kind.
 
-    `reason` and `actions` are those of the one with the fewest actions, which is schedule `number` of `seed`.
+    There are `times` of them, from `seeds` different seeds.  `reason` and `actions` describe the one with the fewest actions, which is
+    schedule `number` of `seed`.
     """
 
     property: str
@@ -34,7 +35,7 @@ class Group(msgspec.Struct, frozen=True):
 
 
 class CampaignReport(msgspec.Struct, frozen=True):
-    """What a campaign has come to.  `seeds` says how many schedules of each were run; `groups` begins with the most frequent failures."""
+    """The results of a campaign.  `seeds` maps each seed to its number of schedules.  `groups` starts with the most frequent failure."""
 
     scenario: str
     mutant: str | None
@@ -46,14 +47,14 @@ class CampaignReport(msgspec.Struct, frozen=True):
 
 
 def seed_lines(seeds: Mapping[int, int]) -> list[str]:
-    """How much was run of which seeds."""
+    """Return lines with the number of schedules per seed, or one total if there are many seeds."""
     if len(seeds) <= SEEDS:
         return [f"Seed {seed}: {counted(number, 'schedule')}." for seed, number in seeds.items()]
     return [f"{len(seeds):,} seeds: {counted(sum(seeds.values()), 'schedule')}."]
 
 
 def failure_lines(report: CampaignReport) -> list[str]:
-    """The failures by property and kind, each with how to get at its shortest."""
+    """Return lines for each group of failures, with the command that shrinks its shortest failure."""
     lines = []
     for group in report.groups:
         of = f" of {group.seeds} seeds" if group.seeds > 1 else ""
@@ -67,7 +68,7 @@ def failure_lines(report: CampaignReport) -> list[str]:
 
 
 def command(report: CampaignReport, group: Group) -> str:
-    """What to paste to run a group's shortest failure again, and shrink it."""
+    """Return the command that reruns and shrinks the shortest failure of a group."""
     chosen = ["--seed", str(group.seed), "--start", str(group.number), "--examples", str(group.number + 1)]
     words = ["killpoint", "explore", report.scenario, *chosen]
     for name in ("mutant", "budget", "faults"):
@@ -77,53 +78,34 @@ def command(report: CampaignReport, group: Group) -> str:
 
 
 def campaign_page(report: CampaignReport) -> str:
-    """A page with the same, and with what struck and what was crossed."""
-    tally, groups, seeds = report.tally, report.groups, report.seeds
-    title = f"{clean(report.scenario, 200)}: {tally.status.value}"
-    planted = f" with the planted bug {clean(report.mutant, 100)}" if report.mutant else ""
-    tiles = {
-        "schedules": f"{tally.schedules:,}",
-        "seeds": f"{len(seeds):,}",
-        "virtual seconds": f"{tally.virtual_seconds:,.0f}",
-        "failures": f"{sum(group.times for group in groups):,}",
-    }
-    shown = "".join(f"<div><dt>{name}</dt><dd>{text}</dd></div>" for name, text in tiles.items())
-    failures = [
-        (group.property, group.kind, f"{group.times:,}", group.reason, str(group.actions), command(report, group)) for group in groups
-    ]
-    struck = [(kind, f"{sum(phases.values()):,}", _counts(phases)) for kind, phases in sorted(tally.struck.items())]
-    operations = [(name, f"{sum(outcomes.values()):,}", _counts(outcomes)) for name, outcomes in sorted(tally.operations.items())]
-    properties = [
-        (name, _counts(counts), "" if counts.get("valid") and not counts.get("invalid") else tally.reasons.get(name, ""))
-        for name, counts in sorted(tally.properties.items())
-    ]
-    crossed = [(name, f"{number:,}") for name, number in sorted(tally.boundaries.items(), key=lambda item: (-item[1], item[0]))]
-    sections = (
-        _table("Failures", ("property", "kind", "schedules", "for example", "actions", "to shrink the shortest"), failures),
-        _table("Properties", ("property", "verdicts", "first reason"), properties),
-        _table("Faults", ("kind", "struck", "in phase"), struck),
-        _table("Operations", ("operation", "called", "ended"), operations),
-        _table("Boundaries", ("boundary", "crossed"), crossed),
-        _table("Seeds", ("seed", "schedules"), [(str(seed), f"{number:,}") for seed, number in seeds.items()]),
-        _table("Not put to the test", ("",), [(warning,) for warning in tally.warnings]),
-    )
-    head = f'<header><h1><span class="badge {tally.status.value}">{tally.status.value}</span> {safe(clean(report.scenario, 200))}'
-    return "".join(
-        (
-            '<!doctype html><html lang="en"><head><meta charset="utf-8">',
-            '<meta name="viewport" content="width=device-width, initial-scale=1">',
-            f"<title>{safe(title)}</title><style>{asset('drill.css')}td,th{{overflow-wrap:break-word}}</style></head><body><main>",
-            f'{head}<small>{safe(planted)}</small></h1><dl class="tiles">{shown}</dl></header>{"".join(sections)}</main></body></html>\n',
-        )
+    """Return the report as a complete HTML page.  The markup is in `templates/campaign.html`."""
+    tally = report.tally
+    return render_template(
+        "campaign.html",
+        report=report,
+        failures=[
+            (group.property, group.kind, f"{group.times:,}", group.reason, str(group.actions), command(report, group))
+            for group in report.groups
+        ],
+        properties=[
+            (name, _format_counts(counts), "" if counts.get("valid") and not counts.get("invalid") else tally.reasons.get(name, ""))
+            for name, counts in sorted(tally.properties.items())
+        ],
+        faults=_total_rows(tally.struck),
+        operations=_total_rows(tally.operations),
+        points=[(name, f"{number:,}") for name, number in _largest_first(tally.boundaries)],
+        seeds=[(str(seed), f"{number:,}") for seed, number in report.seeds.items()],
     )
 
 
-def _counts(counts: Mapping[str, int]) -> str:
-    return ", ".join(f"{name} {number:,}" for name, number in sorted(counts.items(), key=lambda item: (-item[1], item[0])) if number)
+def _total_rows(table: Mapping[str, Mapping[str, int]]) -> list[tuple[str, str, str]]:
+    """Return (name, total, breakdown) for each entry, sorted by name."""
+    return [(name, f"{sum(counts.values()):,}", _format_counts(counts)) for name, counts in sorted(table.items())]
 
 
-def _table(title: str, head: Iterable[str], rows: Iterable[Iterable[str]]) -> str:
-    """A section with a table; nothing if there are no rows."""
-    body = "".join(f"<tr>{''.join(f'<td>{safe(clean(cell, 2000))}</td>' for cell in row)}</tr>" for row in rows)
-    heads = "".join(f"<th>{safe(name)}</th>" for name in head)
-    return f"<section><h2>{title}</h2><table><tr>{heads}</tr>{body}</table></section>" if body else ""
+def _format_counts(counts: Mapping[str, int]) -> str:
+    return ", ".join(f"{name} {number:,}" for name, number in _largest_first(counts) if number)
+
+
+def _largest_first(counts: Mapping[str, int]) -> list[tuple[str, int]]:
+    return sorted(counts.items(), key=lambda item: (-item[1], item[0]))

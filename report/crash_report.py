@@ -1,4 +1,4 @@
-"""The part of a failure report that describes its crashes: where they struck, the files that they left, and the missing steps."""
+"""The part of a failure report that describes its crashes: where they happened, the resulting files, and the missing steps."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class CrashSite(msgspec.Struct, frozen=True):
     """One crash of one host, at `time` in virtual seconds.
 
     Attributes:
-        before: The call that the crash prevented, if it struck at a disk operation.
+        before: The call that the crash prevented, if it was injected at a disk operation.
         after: The host's last call that changed or synced the disk.
         lost: The first calls that a power loss undid, wholly or in part.  `more_lost` counts the others.
         files: The most relevant paths.  `more_files` counts the others.

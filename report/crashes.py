@@ -1,4 +1,4 @@
-"""The table of a survey of crashes: per kind of boundary how often it was crossed and crashed at, and what failed."""
+"""The table of a crash sweep: hits, crashes and failures for each kind of injection point."""
 
 from __future__ import annotations
 
@@ -14,10 +14,13 @@ __all__ = ["Coverage", "Row", "coverage_text", "crash_table"]
 
 
 class Row(msgspec.Struct):
-    """One kind of boundary of one host.
+    """The counts for one kind of injection point on one host.
 
-    `crossed` counts in the run without a crash; `skipped` are crashes that would have left what an earlier one did.  `again` are second
-    crashes, during the recovery from a first one at any boundary.  `unreached` are planned crashes that did not happen.
+    Attributes:
+        crossed: Hits in the run without a crash.
+        skipped: Crashes that were skipped because an earlier one leaves the same state.
+        again: Second crashes here, during the recovery from a first crash at any injection point.
+        unreached: Planned crashes that did not happen.
     """
 
     host: str
@@ -29,20 +32,20 @@ class Row(msgspec.Struct):
     again: int = 0
     undecided: int = 0
     failed: dict[str, int] = {}
-    """How many of its crashes made a property fail, by the property's name."""
+    """The number of crashes that made a property fail, by property name."""
     unreached: int = 0
 
     @property
     def crashes(self) -> int:
-        """How many runs had their last crash here."""
+        """The number of runs whose last crash was here."""
         return self.kills + self.power_losses + self.again
 
 
 class Coverage(msgspec.Struct):
-    """How many of the disk states that the model allows a sweep covers.
+    """How many of the possible disk states a sweep covers.
 
-    `complete` and `sampled` count boundaries.  `covered` and `possible` count states, summed over the sampled boundaries.  `possible` is
-    an upper bound, which stops growing at `COUNTLESS`.
+    `complete` and `sampled` count injection points.  `covered` and `possible` count states, summed over the sampled points.  `possible` is
+    an upper bound, capped at `COUNTLESS`.
     """
 
     complete: int = 0
@@ -52,38 +55,38 @@ class Coverage(msgspec.Struct):
 
 
 def coverage_text(coverage: Coverage, limit: int) -> str:
-    """Describe the coverage of a sweep that tries at most `limit` disk states at a boundary before it samples."""
+    """Describe the coverage of a sweep that samples where an injection point has more than `limit` disk states."""
     if not coverage.sampled:
-        return f"Disk states: all of them at every boundary (the limit is --states {limit})."
+        return f"Disk states: all of them at every injection point (the limit is --states {limit})."
     share = coverage.covered / coverage.possible
     possible = "too many to count" if coverage.possible >= COUNTLESS else f"at most {coverage.possible:,}"
     return (
-        f"Disk states: all of them at {coverage.complete:,} of {coverage.complete + coverage.sampled:,} boundaries.  "
+        f"Disk states: all of them at {coverage.complete:,} of {coverage.complete + coverage.sampled:,} injection points.  "
         f"The rest have more than --states {limit}, and were sampled: {coverage.covered:,} of {possible} "
         f"({f'{share:.1%}' if share >= 0.001 else 'under 0.1%'})."
     )
 
 
 _NUMBERS = {
-    "crossed": "crossed",
-    "kills": "killed",
-    "power_losses": "power lost",
+    "crossed": "hits",
+    "kills": "kills",
+    "power_losses": "power losses",
     "again": "again",
     "skipped": "skipped",
     "undecided": "undecided",
     "unreached": "not reached",
 }
-"""Fields of a row, and how their columns are called."""
+"""The column heading for each field of `Row`."""
 
 
 def crash_table(rows: Iterable[Row]) -> list[str]:
-    """One line per kind of boundary, hosts together; what failed by host, since that says where to look."""
+    """Return one line per kind of injection point.  Counts are summed over hosts, but failures are listed by host."""
     kinds: dict[str, list[Row]] = {}
     for row in rows:
         kinds.setdefault(row.event, []).append(row)
     sums = {event: {name: sum(getattr(row, name) for row in same) for name in _NUMBERS} for event, same in kinds.items()}
     shown = [name for name in _NUMBERS if name in ("crossed", "kills", "power_losses") or any(numbers[name] for numbers in sums.values())]
-    table = [("boundary", "hosts", *(_NUMBERS[name] for name in shown), "failed")]
+    table = [("injection point", "hosts", *(_NUMBERS[name] for name in shown), "failed")]
     for event, same in kinds.items():
         hosts = " ".join(clean(row.host, 40) for row in same)
         numbers = (f"{sums[event][name]:,}" for name in shown)

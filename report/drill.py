@@ -1,7 +1,7 @@
-"""What a drill found, as plain data.
+"""The result of a drill, as plain data.
 
-Its text, Markdown, page and journal are all made from a `DrillReport`, so they cannot disagree.  `explore/drills/evaluate.py` makes it from
-the record of a run.
+The text, Markdown, HTML and journal are all rendered from one `DrillReport`, so they cannot disagree.  `explore/drills/evaluate.py` builds
+it from the record of a run.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Moment(msgspec.Struct, frozen=True):
 
 
 class Check(msgspec.Struct, frozen=True):
-    """One thing that the drill asked: `name` says what must hold, `said` what was found."""
+    """One check of a drill.  `name` states the requirement, and `said` describes what was observed."""
 
     name: str
     status: Status
@@ -35,11 +35,16 @@ class Check(msgspec.Struct, frozen=True):
 
 
 class Counts(msgspec.Struct, frozen=True):
-    """What became of the calls.  None: no property of the scenario tells.
+    """The outcomes of a drill's calls.  A count is None if no property of the scenario measures it.
 
-    `acknowledged`, `refused` and `unknown` are how calls ended for their clients (a time-out is `unknown`).  `lost` were acknowledged and
-    are gone, `duplicated` are there more than once, `stale` are answers that no order of the calls explains, `pending` had come to no end
-    when the run was over.
+    Attributes:
+        acknowledged: Calls that the client saw succeed.
+        refused: Calls that the client saw fail.
+        unknown: Calls whose outcome the client did not learn, for example after a timeout.
+        lost: Calls that were acknowledged but whose effect is missing.
+        duplicated: Calls that took effect more than once.
+        stale: Answers that no order of the calls explains.
+        pending: Calls that had not finished when the run ended.
     """
 
     acknowledged: int = 0
@@ -52,7 +57,7 @@ class Counts(msgspec.Struct, frozen=True):
 
 
 class Stretch(msgspec.Struct, frozen=True):
-    """What a host was from `begin` to `end` (seconds): `kind` is `role`, `down`, `paused` or `cut`, `label` the word for it."""
+    """The state of a host from `begin` to `end`, in seconds.  `kind` is `role`, `down`, `paused` or `cut`, and `label` is its caption."""
 
     begin: float
     end: float
@@ -61,7 +66,7 @@ class Stretch(msgspec.Struct, frozen=True):
 
 
 class Lane(msgspec.Struct, frozen=True):
-    """One host of the system in the picture."""
+    """The row of one host in the diagram."""
 
     host: str
     stretches: tuple[Stretch, ...]
@@ -77,10 +82,13 @@ class Call(msgspec.Struct, frozen=True):
 
 
 class DrillReport(msgspec.Struct, frozen=True):
-    """One drill.  Times are seconds from the beginning of the run: virtual ones, or real ones if `real`.
+    """The result of one drill.  Times are seconds from the start of the run, virtual unless `real` is true.
 
-    `command` repeats the drill, `replay` runs its saved schedule; the latter is empty if it was not saved.  `digest` is empty for real
-    runs, which nothing can repeat exactly.  `first_role` is the role that is drawn boldly.
+    Attributes:
+        command: The command that repeats the drill.
+        replay: The command that runs the saved schedule.  Empty if the schedule was not saved.
+        digest: The digest of the run.  Empty for real runs, which cannot be repeated exactly.
+        first_role: The role that the diagram highlights, such as `leader`.
     """
 
     drill: str
@@ -111,12 +119,12 @@ class DrillReport(msgspec.Struct, frozen=True):
     command: str
     replay: str = ""
     facts: dict[str, object] = {}
-    """What a drill of a scenario's own found besides, by name."""
+    """Extra measurements of a scenario's custom drill, by name."""
     date: str = ""
     """When the drill began by the wall clock, as `2026-03-01T02:15:00Z`.  It is empty until `dated` sets it."""
 
     def dated(self, begun: datetime) -> DrillReport:
-        """Return a copy with this `date`.  The caller supplies it, because judging a record never reads the wall clock."""
+        """Return a copy with this `date`.  The caller supplies it, because evaluating a record never reads the wall clock."""
         return msgspec.structs.replace(self, date=begun.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))
 
     @property
@@ -125,27 +133,27 @@ class DrillReport(msgspec.Struct, frozen=True):
         return tuple(moment for moment in self.moments if moment.kind != "degraded" or moment.time != self.at("failover"))
 
     def at(self, kind: str) -> float | None:
-        """When something of the timeline was, None if it never was."""
+        """Return the time of the first timeline entry of this kind, or None."""
         return next((moment.time for moment in self.moments if moment.kind == kind), None)
 
     def since_injection(self, kind: str) -> float | None:
-        """Seconds from the failure to something of the timeline."""
+        """Return the seconds from the injection to the first timeline entry of this kind, or None if either is missing."""
         injected, then = self.at("injected"), self.at(kind)
         return None if injected is None or then is None else max(then - injected, 0.0)
 
     @property
     def to_detect(self) -> float | None:
-        """Seconds until the system said that something was wrong."""
+        """Seconds from the injection until the system reported a problem."""
         return self.since_injection("detected")
 
     @property
     def to_failover(self) -> float | None:
-        """Seconds until another host took over the first role from a struck one; None if none did."""
+        """Seconds from the injection until another host took over `first_role` from an affected host, or None."""
         return self.since_injection("failover")
 
     @property
     def to_recover(self) -> float | None:
-        """Seconds until it served as before."""
+        """Seconds from the injection until the system served clients normally again."""
         return self.since_injection("recovered")
 
     @property
@@ -155,7 +163,7 @@ class DrillReport(msgspec.Struct, frozen=True):
 
     @property
     def reason(self) -> str:
-        """Why it did not pass: the first check that failed, else the first that is undecided; empty if it passed."""
+        """The first failed check, or else the first undecided one.  Empty if the drill passed."""
         for status in (Status.INVALID, Status.UNKNOWN):
             for check in self.checks:
                 if check.status is status:

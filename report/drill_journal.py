@@ -1,8 +1,8 @@
-"""A drill's report as a journal of Chaos Toolkit: the form in which other tools take results of such experiments.
+"""Export a drill report as a Chaos Toolkit journal, which other chaos-engineering tools can read.
 
-The drill is an experiment: its checks before and after are the steady-state hypothesis, the failure is the method, its end the rollback.
-Moments of a run are seconds since its beginning; a journal has dates, so they are counted from when the run was begun.  What the format
-has no words for stands under `killpoint`.
+The drill is the experiment.  Its checks are the steady-state hypothesis, the fault is the method, and the end of the fault is the rollback.
+A journal uses dates, so run times are added to the wall-clock start of the run.  Data that the format has no field for goes under the key
+`killpoint`.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ STATUS = {Status.VALID: "completed", Status.INVALID: "failed", Status.UNKNOWN: "
 """The format has no status for an undecided drill, and `completed` would read as a pass."""
 
 BEFORE = 2
-"""So many checks, the first ones, are about the time before the failure and the failure itself; only the first of them is a probe."""
+"""The number of leading checks that concern the time up to the injection.  Only the first of them is a probe."""
 
 
 def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
-    """The journal of a drill whose run began at a moment of the wall clock."""
+    """Return the journal of a drill whose run started at the wall-clock time `begun`."""
     begun = begun.astimezone(UTC).replace(tzinfo=None)
     injected = report.at("injected")
     recovered = report.at("recovered")
     calm = report.at("calm")
     steady, strikes, *after = report.checks
     met = injected is not None and all(check.status is Status.VALID for check in after)
-    struck = injected if injected is not None else report.ended  # `chaos report` needs dates even for a failure that never struck.
+    struck = injected if injected is not None else report.ended  # `chaos report` needs dates even if nothing was injected
     action = _activity("action", report.fault, report)
     end = _activity("action", f"end of {report.fault}", report)
     hypothesis = {
@@ -65,8 +65,8 @@ def drill_journal(report: DrillReport, begun: datetime) -> dict[str, object]:
             "after": _state(after, report, begun, recovered if recovered is not None else report.ended, report.ended, met=met),
             "during": [],
         },
-        "run": [_ran(action, strikes, begun, struck, struck)],
-        "rollbacks": [] if calm is None else [_ran(end, None, begun, calm, calm)],
+        "run": [_activity_result(action, strikes, begun, struck, struck)],
+        "rollbacks": [] if calm is None else [_activity_result(end, None, begun, calm, calm)],
         "end": _moment(begun, report.ended),
         "duration": round(report.ended, 6),
         "killpoint": {
@@ -103,12 +103,12 @@ def _state(
     probes = []
     for check in checks:
         passed = check.status is Status.VALID
-        run = _ran({**_activity("probe", check.name, report), "tolerance": True}, check, begun, start, end)
+        run = _activity_result({**_activity("probe", check.name, report), "tolerance": True}, check, begun, start, end)
         probes.append({**run, "output": passed, "tolerance_met": passed, "said": check.said})
     return {"steady_state_met": all(bool(probe["tolerance_met"]) for probe in probes) if met is None else met, "probes": probes}
 
 
-def _ran(activity: dict[str, object], check: Check | None, begun: datetime, start: float, end: float) -> dict[str, object]:
+def _activity_result(activity: dict[str, object], check: Check | None, begun: datetime, start: float, end: float) -> dict[str, object]:
     return {
         "activity": activity,
         "output": None if check is None else check.said,

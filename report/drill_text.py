@@ -1,6 +1,6 @@
-"""A drill's report in words: lines for a terminal, and Markdown.
+"""Render a drill report as terminal lines and as Markdown.
 
-What comes from a scenario (names, values, errors) is text in both: in Markdown every character that could mean something is escaped.
+Names, values and errors from a scenario stay plain text: every character with a meaning in Markdown is escaped.
 """
 
 from __future__ import annotations
@@ -35,22 +35,22 @@ KINDS = {
     "violation": "violation",
     "calm": "end of faults",
 }
-"""The entries of a timeline, in words."""
+"""The label for each kind of timeline entry."""
 
 _MARKS = {"valid": "ok", "invalid": "FAILED", "unknown": "undecided"}
 
 COUNTS = ("acknowledged", "refused", "unknown", "lost", "duplicated", "stale", "pending")
-"""The fields of `Counts` in the order in which they are told."""
+"""The fields of `Counts`, in display order."""
 
 
 def count_text(counts: Counts, name: str) -> str:
-    """A number, or `not checked` where no property of the scenario tells."""
+    """Format one count.  Return `not checked` if no property of the scenario measures it."""
     number = getattr(counts, name)
     return "not checked" if number is None else f"{number:,}"
 
 
 def took(seconds: float | None) -> str:
-    """A length of time, `-` where there was none."""
+    """Format a duration in seconds, or `-` for None."""
     return "-" if seconds is None else f"{seconds:.3f} s"
 
 
@@ -59,7 +59,7 @@ def _clock(report: DrillReport) -> str:
 
 
 def identity(report: DrillReport) -> list[tuple[str, str]]:
-    """What was drilled, and with what."""
+    """Return (name, value) pairs that identify the run: date, scenario, size, seed, digest and versions."""
     return [
         *([("date", report.date)] if report.date else []),
         ("scenario", f"{report.scenario}{f' with the planted bug {report.mutant}' if report.mutant else ''}"),
@@ -73,14 +73,14 @@ def identity(report: DrillReport) -> list[tuple[str, str]]:
 
 
 def lost_text(report: DrillReport) -> str:
-    """What was lost: nothing, or by name."""
+    """Describe the lost calls, or say that none were lost or that this was not checked."""
     if report.counts.lost is None:
-        return "not checked: the scenario has no Durable property, or nobody looked in the end"
+        return "not checked: the scenario has no Durable property, or no final read checked it"
     return report.gone or "nothing"
 
 
 def drill_lines(report: DrillReport) -> list[str]:
-    """The report for a terminal."""
+    """Return the report as terminal lines."""
     lines = [f"{report.drill} {report.verdict}: {report.scenario}{f' with {report.mutant}' if report.mutant else ''}, seed {report.seed}"]
     lines += indented([*([f"Date: {report.date}"] if report.date else []), *([report.about] if report.about else [])])
     lines += ["", f"Timeline ({_clock(report)}):"]
@@ -102,7 +102,7 @@ def _since(time: float, injected: float | None) -> str:
 
 
 def table_rows(reports: Iterable[tuple[str, str, DrillReport | None, str]]) -> list[tuple[str, ...]]:
-    """The table of several drills: name, verdict, time to detect, to failover and to recover, what was lost, why it did not pass."""
+    """Return a header and one row per drill: name, verdict, times to detect, fail over and recover, lost calls, and reason."""
     rows: list[tuple[str, ...]] = [("drill", "verdict", "detected", "failover", "recovered", "lost", "")]
     for name, verdict, report, reason in reports:
         if report is None:
@@ -114,21 +114,21 @@ def table_rows(reports: Iterable[tuple[str, str, DrillReport | None, str]]) -> l
 
 
 def drill_table(reports: Iterable[tuple[str, str, DrillReport | None, str]]) -> list[str]:
-    """The same as lines."""
+    """Return the table of several drills as terminal lines."""
     return columns([tuple(clean(cell, 200) for cell in row) for row in table_rows(reports)])
 
 
 # -- Markdown ---------------------------------------------------------------------------------------
 
 
-def _plain(text: str) -> str:
-    """Text of somebody else's: nothing in it is markup or a link, and it does not end a line or a cell."""
+def _escape(text: str) -> str:
+    """Escape user text so that it creates no markup or link, and does not end a line or a table cell."""
     text = re.sub(r"([\\`*_{}\[\]<>()|&~$^@]|:(?=//)|(?<=www)\.)", r"\\\1", clean(text, 2000))
     return re.sub(r"^([-+#=]|\d+(?=[.)]))", r"\\\1" if not text[:1].isdigit() else r"\1\\", text)
 
 
 def _code(text: str) -> str:
-    """Text in a fixed font, whatever backticks it has."""
+    """Return `text` as inline code, even if it contains backticks."""
     text = clean(text, 2000).replace("|", "\\|")
     fence = "`" * (max(map(len, re.findall("`+", text)), default=0) + 1)
     pad = " " if text[:1] == "`" or text[-1:] == "`" else ""
@@ -144,44 +144,44 @@ def _row(cells: Sequence[str]) -> str:
 
 
 def _block(lines: Iterable[str]) -> list[str]:
-    """Lines as they are; a fence that none of them has."""
+    """Return a fenced code block whose fence is longer than any run of backticks in `lines`."""
     lines = [clean(line, 2000) for line in lines]
     fence = "`" * max(3, 1 + max((len(run) for line in lines for run in re.findall("`+", line)), default=0))
     return [fence, *lines, fence, ""]
 
 
 def drill_markdown(report: DrillReport) -> str:
-    """The report as a Markdown page."""
+    """Return the report as a Markdown page."""
     injected = report.at("injected")
-    lines = [f"# Drill {_plain(report.drill)}: {report.verdict}", ""]
-    lines += [_plain(report.about), ""] if report.about else []
-    lines += [f"**{_plain(report.reason)}**", ""] if report.reason else []
+    lines = [f"# Drill {_escape(report.drill)}: {report.verdict}", ""]
+    lines += [_escape(report.about), ""] if report.about else []
+    lines += [f"**{_escape(report.reason)}**", ""] if report.reason else []
     lines += _table(("", ""), [(name, _code(text)) for name, text in identity(report)])
     lines += ["## Hypothesis", "", "Clients are answered before the failure, and again after it; nothing that was acknowledged is lost."]
-    lines += [f"Meanwhile: {_plain(report.expected)}.", "", "## Injected", "", _code(report.fault), ""]
-    lines += [f"It struck {_plain(' '.join(report.struck))}.", ""] if report.struck else []
+    lines += [f"Meanwhile: {_escape(report.expected)}.", "", "## Injected", "", _code(report.fault), ""]
+    lines += [f"Affected hosts: {_escape(' '.join(report.struck))}.", ""] if report.struck else []
     lines += ["## Timeline", "", f"Seconds of {_clock(report)}.", ""]
-    rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _plain(one.text)) for one in report.timeline]
+    rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _escape(one.text)) for one in report.timeline]
     lines += _table(("time", "since the failure", "", ""), rows)
     failover = "" if report.to_failover is None else f" Time to failover: {took(report.to_failover)}."
     lines += [f"Time to detect: {took(report.to_detect)}.{failover} Time to recover: {took(report.to_recover)}.", ""]
     lines += ["## Calls", "", *_table(COUNTS, [[count_text(report.counts, name) for name in COUNTS]])]
-    lines += [f"What was lost: {_plain(lost_text(report))}.", ""]
+    lines += [f"What was lost: {_escape(lost_text(report))}.", ""]
     lines += ["## Checks", ""]
-    lines += _table(("", "", ""), [(_MARKS[one.status.value], _plain(one.name), _plain(one.said)) for one in report.checks])
+    lines += _table(("", "", ""), [(_MARKS[one.status.value], _escape(one.name), _escape(one.said)) for one in report.checks])
     lines += ["## Invariants", ""]
-    lines += _table(("", "", ""), [(one.status.value, _code(one.name), _plain(one.reason)) for one in report.verdicts])
+    lines += _table(("", "", ""), [(one.status.value, _code(one.name), _escape(one.reason)) for one in report.verdicts])
     lines += _block(report.evidence) if report.evidence else []
     if report.facts:
-        lines += ["## Facts", "", *_table(("", ""), [(_plain(name), _plain(str(value))) for name, value in report.facts.items()])]
+        lines += ["## Facts", "", *_table(("", ""), [(_escape(name), _escape(str(value))) for name, value in report.facts.items()])]
     lines += ["## Repeat it", "", *_block([report.command, *([report.replay] if report.replay else [])])]
     return "\n".join(lines).rstrip() + "\n"
 
 
 def summary_markdown(title: str, reports: Sequence[tuple[str, str, DrillReport | None, str]], pages: dict[str, str], command: str) -> str:
-    """The table of several drills as a page, with links to theirs."""
+    """Return a Markdown page with the table of several drills, linked to their own pages."""
     head, *rows = table_rows(reports)
-    cells = [[f"[{_plain(row[0])}]({pages[row[0]]})" if row[0] in pages else _plain(row[0]), *map(_plain, row[1:])] for row in rows]
+    cells = [[f"[{_escape(row[0])}]({pages[row[0]]})" if row[0] in pages else _escape(row[0]), *map(_escape, row[1:])] for row in rows]
     date = min((report.date for _, _, report, _ in reports if report is not None and report.date), default="")
-    lines = [f"# Drills of {_plain(title)}", "", *([f"Date: {date}", ""] if date else []), *_table(head, cells), *_block([command])]
+    lines = [f"# Drills of {_escape(title)}", "", *([f"Date: {date}", ""] if date else []), *_table(head, cells), *_block([command])]
     return "\n".join(lines).rstrip() + "\n"

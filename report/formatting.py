@@ -1,7 +1,7 @@
-"""How values, messages and events are put into words: the one place, so that pictures, tables and lines agree.
+"""Format values, messages and events.  Diagrams, tables and listings all use these functions, so they agree.
 
-Everything that comes out of a run may be hostile or merely odd (control characters, lone surrogates, a megabyte of bytes), so
-every text made here is one line of valid UTF-8 of bounded length.  Escaping for HTML is left to whoever writes HTML.
+A run can produce any data, such as control characters, lone surrogates or a megabyte of bytes.  Every string returned here is one line of
+valid UTF-8 with a bounded length.  The caller escapes it for HTML.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ __all__ = [
     "call_text",
     "clean",
     "counted",
+    "detail_text",
     "duration",
     "event_text",
     "idle_text",
@@ -31,45 +32,45 @@ __all__ = [
 ]
 
 NAMELESS = ("str", "bytes", "int", "float", "bool", "NoneType", "tuple")
-"""Names that say nothing of what a message is."""
+"""Type names that are too general to identify a message."""
 _OBSERVED_ORDER = ("role", "term", "phase")
-_EFFECTS = {"nothing": "did nothing", "over-budget": "did nothing: over budget", "never-reached": "never reached its boundary"}
+_EFFECTS = {"nothing": "did nothing", "over-budget": "did nothing: over budget", "never-reached": "never reached its injection point"}
 _EFFECTS_AT_LENGTH = {
-    "nothing": "did nothing: down, paused or cut off already, or nobody held the role",
-    "over-budget": "did nothing: over budget, more hosts would have been impaired than a quorum-safe run may",
-    "never-reached": "never struck: the boundary that it waited for was not crossed before the faults ended",
+    "nothing": "did nothing: the host was already down, paused or partitioned, or no host had the role",
+    "over-budget": "did nothing: over budget, a quorum-safe run may not impair this many hosts",
+    "never-reached": "never injected: its injection point was not reached before the faults ended",
 }
 
 
 def seconds(time: float) -> str:
-    """Virtual time for people, to the millisecond: `0.250 s`."""
+    """Format a virtual time to the millisecond: `0.250 s`."""
     return f"{time:.3f} s"
 
 
 def scheduled(time: float) -> str:
-    """The time of an action, with the further digits that it needs to be copied into a schedule: `0.250 s`, `0.3002 s`."""
+    """Format the time of an action with enough digits to copy it into a schedule: `0.250 s`, `0.3002 s`."""
     text = f"{time:.6f}"
     return f"{text[:-3]}{text[-3:].rstrip('0')} s"
 
 
 def instant(time: float) -> str:
-    """Virtual time as listings of events give it, to the microsecond: `0.250000 s`."""
+    """Format a virtual time to the microsecond, for event listings: `0.250000 s`."""
     return f"{time:.6f} s"
 
 
 def duration(time: float) -> str:
-    """A length of time without needless zeros: `1.0 s`, `0.25 s`."""
+    """Format a duration without needless zeros: `1.0 s`, `0.25 s`."""
     text = f"{time:.6f}".rstrip("0")
     return f"{text}0 s" if text.endswith(".") else f"{text} s"
 
 
 def counted(number: int, noun: str) -> str:
-    """`1 run`, `2,000 runs`."""
+    """Format a number with its noun: `1 run`, `2,000 runs`."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def clean(text: str, limit: int = 400) -> str:
-    """One printable line of at most `limit` characters: control characters and lone surrogates become escapes."""
+    """Return `text` as one printable line.  Cut its middle if it exceeds `limit`, then escape control characters and lone surrogates."""
     if len(text) > limit:
         text = text[: limit - 20] + " ... " + text[-15:]
     if text.isprintable():
@@ -79,13 +80,13 @@ def clean(text: str, limit: int = 400) -> str:
 
 
 def short(text: str, limit: int) -> str:
-    """The beginning of a line, with an ellipsis if that is not all of it."""
+    """Return `text` as one line of at most `limit` characters, with an ellipsis if it was cut."""
     text = clean(text, max(4 * limit, 80))
     return text if len(text) <= limit else text[: limit - 1].rstrip() + "\u2026"
 
 
 def call_text(function: str, argument: Value) -> str:
-    """`write(5)`, `cas(1, 2)`, `read()`."""
+    """Format a call: `write(5)`, `cas(1, 2)`, `read()`."""
     shown = "" if argument is None else render(argument)
     if type(argument) is tuple and len(argument) > 1:
         shown = ", ".join(render(item) for item in argument)
@@ -93,18 +94,17 @@ def call_text(function: str, argument: Value) -> str:
 
 
 def result_text(argument: Value, result: Value) -> str:
-    """What a successful operation gave: a write's None is just `ok`, while a read's None is what was read."""
+    """Format the result of a successful operation.  None is shown as `ok` if the operation had an argument, as a write does."""
     return "ok" if result is None and argument is not None else render(result)
 
 
 def value_text(value: Value, limit: int = 400) -> str:
-    """A value on one line: strings bare, everything else as `render` writes it."""
+    """Format a value on one line.  Strings have no quotes, and other values go through `render`."""
     return clean(value if isinstance(value, str) else render(value), limit)
 
 
 def message_name(body: Value) -> str:
-    """What kind of message this is: the class of a struct, the word that a tuple or a string begins with, else
-    the type."""
+    """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type."""
     head = body[0] if isinstance(body, tuple) and body else body
     if isinstance(head, str):
         word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", head)
@@ -113,16 +113,22 @@ def message_name(body: Value) -> str:
     return type(body).__name__ if name in NAMELESS else name
 
 
+def detail_text(detail: str) -> str:
+    """Reword the simulator's note on a power loss for display.  The note itself is part of run digests, so it cannot change."""
+    detail = re.sub(r"kept 0 of 0 units not yet synced", "nothing was unsynced", detail)
+    return re.sub(r"kept (\d+) of (\d+) units not yet synced", r"kept \1 of \2 unsynced changes", detail)
+
+
 def idle_text(effect: str, detail: str = "", *, at_length: bool = False) -> str:
-    """What a fault that did not strike did instead: `did nothing: over budget`; `at_length` says what that means."""
+    """Describe why a fault had no effect: `did nothing: over budget`.  `at_length` adds an explanation."""
     words = (_EFFECTS_AT_LENGTH if at_length else _EFFECTS).get(effect, effect)
     return clean(f"{words} ({detail})" if detail else words, 100)
 
 
 def event_text(event: TraceEvent) -> str:
-    """What happened, without time and host: `AppendEntries(term=1, ...) to n2`."""
+    """Describe an event without its time and host: `to n2  AppendEntries(term=1, ...)`."""
     detail = event.detail
-    words = _WORDS.get(event.kind)
+    words = _FORMATTERS.get(event.kind)
     if words is not None:
         return words(detail)
     return _pairs(detail)
@@ -153,7 +159,7 @@ def _disk(detail: Mapping[str, Value]) -> str:
 
 
 def _killpoint(detail: Mapping[str, Value]) -> str:
-    return f"{value_text(detail.get('name'))} (crossing {value_text(detail.get('ordinal'))})"
+    return f"{value_text(detail.get('name'))} (hit {value_text(detail.get('ordinal'))})"
 
 
 def _invoke(detail: Mapping[str, Value]) -> str:
@@ -181,7 +187,7 @@ def _log(detail: Mapping[str, Value]) -> str:
 
 def _kill(detail: Mapping[str, Value]) -> str:
     kept = detail.get("kept")
-    return value_text(detail.get("mode")) + (f", disk {value_text(kept)}" if kept else "")
+    return value_text(detail.get("mode")) + (f", {detail_text(value_text(kept))}" if kept else "")
 
 
 def _crash(detail: Mapping[str, Value]) -> str:
@@ -193,13 +199,13 @@ def _links(detail: Mapping[str, Value]) -> str:
 
 
 def link_pairs(detail: Mapping[str, Value]) -> list[tuple[str, str]]:
-    """The directed links that a `cut` or `heal` names."""
+    """Return the directed links of a `cut` or `heal` event."""
     links = detail.get("links")
     pairs = links if isinstance(links, (tuple, list)) else ()
     return [(str(pair[0]), str(pair[1])) for pair in pairs if isinstance(pair, (tuple, list)) and len(pair) == 2]
 
 
-_WORDS = {
+_FORMATTERS = {
     "send": _send,
     "deliver": _deliver,
     "drop": _drop,

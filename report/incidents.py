@@ -1,8 +1,8 @@
-"""What the world did while a history was recorded, as bands over the picture: from when until when, and what.
+"""Turn the incidents of a history into time bands for its diagram.
 
-Kills, pauses and cuts of simulated and real runs end when `hosts.py` says so.  Incidents of other recorders (a nemesis) come as words:
-one that begins with `start` lasts until the one that says `stop` of the same, `kill` until `start`, `pause` until `resume`; any other is a
-moment.
+`hosts.py` computes when the kills, pauses and partitions of simulated and real runs end.  Incidents from other recorders, such as a Jepsen
+nemesis, are paired by name: `start-x` lasts until `stop-x`, `kill` until `start`, and `pause` until `resume`.  Any other incident is an
+instant.
 """
 
 from __future__ import annotations
@@ -17,18 +17,18 @@ from .hosts import cuts, spans
 __all__ = ["Band", "bands_of"]
 
 Band = tuple[float, float | None, str]
-"""Begin and end (None: to the end of the picture; the same: a moment), and what it was."""
+"""A start, an end and a label.  The end is None if the band lasts to the end of the diagram, and equals the start for an instant."""
 
 _OF_HOSTS = ("start", "restart", "exit", "kill", "power-loss", "crash", "pause", "resume", "cut", "heal", "calm")
 _SILENT = ("calm", "cut", "escape", "exit", "heal", "log", "stable", "strike")
-"""What says no more than others do, or nothing about when operations met with trouble."""
+"""Incident kinds that get no band, because they repeat other incidents or do not affect operations."""
 
 _RESTORED = {"kill": "start", "pause": "resume"}
-"""What ends the other incidents of a nemesis, as Jepsen has them."""
+"""The incident that ends each of these kinds, following Jepsen's names."""
 
 
 def bands_of(history: Iterable[Event]) -> list[Band]:
-    """The bands of a history's incidents, in the order in which they begin."""
+    """Return the bands of a history's incidents, sorted by start time."""
     incidents = [event for event in history if isinstance(event, Incident)]
     events = [TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail) for one in incidents]
     hosts = dict.fromkeys(event.host for event in events if event.host is not None)
@@ -36,16 +36,16 @@ def bands_of(history: Iterable[Event]) -> list[Band]:
     found: list[Band] = [(events[cut.top].time, ends[cut.bottom], clean(cut.describe(), 80)) for cut in cuts(events)]
     halts = (span for span in spans(events, hosts) if span.kind != "role")
     found += [(events[halt.top].time, ends[halt.bottom], clean(f"{halt.host} {halt.label}", 80)) for halt in halts]
-    found += _others([event for event in events if event.host is None or event.kind not in _OF_HOSTS])
+    found += _pair_by_name([event for event in events if event.host is None or event.kind not in _OF_HOSTS])
     return sorted(found, key=lambda band: band[0])
 
 
-def _others(events: Sequence[TraceEvent]) -> Iterable[Band]:
+def _pair_by_name(events: Sequence[TraceEvent]) -> Iterable[Band]:
     restoring: set[str] = set()
     for place, event in enumerate(events):
         ending = "stop" + event.kind.removeprefix("start") if event.kind.startswith("start") else _RESTORED.get(event.kind)
         before = events[place - 1] if place else None
-        # A nemesis says what it is about to do, and then what it did.
+        # A Jepsen nemesis logs each action twice: at its invocation and at its completion.
         again = ending is not None and before is not None and (before.kind, before.host) == (event.kind, event.host)
         if again or event.kind in _SILENT or event.kind.startswith("stop"):
             continue

@@ -1,34 +1,63 @@
-"""What our pages have in common: one file each, no network, no dependencies, the same style; and their frame in a notebook.
+"""Shared code for the HTML pages.  Each page is one file that needs no network, and can be embedded in a notebook.
 
-Nothing of a run is ever markup: texts are escaped, tables are JSON without a `<`, and scripts build what they show from text nodes.
+Data from a run never becomes markup.  Strings are escaped, embedded JSON contains no `<`, and scripts insert only text nodes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from html import escape
 from importlib.resources import files
 from re import sub
+from typing import TYPE_CHECKING
 
 import msgspec
 
-__all__ = ["asset", "document", "framed", "safe"]
+from .formatting import clean, short
+
+if TYPE_CHECKING:
+    from jinja2 import Environment
+
+__all__ = ["asset", "document", "framed", "render_template", "safe"]
 
 _LESS = "\\u003c"
 
 
 def asset(name: str) -> str:
-    """A file of `assets/` without its indentation and the lines that are a script's comments, a fifth of it."""
+    """Return a file from `assets/` without indentation and `//` comment lines, which makes it about a fifth smaller."""
     return sub(r"(?m)^ *(//.*\n)?", "", files(__package__).joinpath("assets", name).read_text(encoding="utf-8"))
 
 
+def render_template(name: str, **context: object) -> str:
+    """Render a file from `templates/`.  Every inserted value is escaped, and an undefined name raises an error."""
+    return _environment().get_template(name).render(context)
+
+
+@cache
+def _environment() -> Environment:
+    import jinja2  # noqa: PLC0415  # most commands write no page
+
+    environment = jinja2.Environment(
+        loader=jinja2.FunctionLoader(lambda name: files(__package__).joinpath("templates", name).read_text(encoding="utf-8")),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
+    environment.filters.update(clean=clean, short=short, thousands="{:,.0f}".format)
+    environment.globals.update(asset=asset)
+    return environment
+
+
 def safe(text: str) -> str:
-    """The text for an element or an attribute."""
+    """Escape a string for use in an HTML element or attribute."""
     return escape(text, quote=True)
 
 
 def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: Sequence[str]) -> str:
-    """A whole page: the common style and `style`, the words of `body`, the table `data`, and then scripts that draw it."""
+    """Return a complete page: the common style sheet and `style`, the HTML `body`, `data` as JSON, and the `scripts` that draw it."""
     table = msgspec.json.encode(data).decode("utf-8").replace("<", _LESS)
     return "".join(
         (
@@ -43,7 +72,7 @@ def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: S
 
 
 def framed(page: str, height: int) -> str:
-    """A page for a notebook cell of `height` pixels: an isolated frame, so that many can live in one notebook."""
+    """Wrap a page in a sandboxed iframe of `height` pixels, so that one notebook can show many pages."""
     page = page.replace("&", "&amp;").replace('"', "&quot;")
     style = f"width:100%;height:{height}px;border:1px solid #8886;border-radius:6px"
     return f'<iframe sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'

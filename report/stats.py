@@ -1,13 +1,13 @@
-"""What an exploration tried, what it struck, what came of it; and whether any of that was empty.
+"""Count what a campaign exercised, and warn about what it did not.
 
-"No failure found" means little by itself.  So a tally counts how often each kind of fault struck, in which phase of its
-victim, and how often it did nothing; how operations ended; which boundaries were crossed; what each property said.  A kind of
-fault that never struck, or an operation that never succeeded, is named as a warning: the run was **vacuous** there (Jepsen's
-users know the test that passed because every request failed), and so is a host of the system that was not running when runs
-ended.  If operations were called and none succeeded at all, the system may as well have been switched off, and what the
-properties say means nothing: the verdict is unknown, and the closing line says why instead of counting what held.
+"No failure found" means little by itself.  A `Tally` therefore counts injected faults by kind and by the phase of their target, faults
+without effect, operation outcomes, hits on injection points, and verdicts.
 
-A `Tally` folds records one by one and merges with others, so workers can count apart; it keeps counts only, never records.
+A campaign is *vacuous* where it tested nothing, like a Jepsen test that passes because every request failed.  There is a warning for each
+fault kind that was never injected, each operation that never succeeded, and each host that had exited when a run ended.  If operations were
+called and none succeeded, the verdict is unknown.
+
+A `Tally` keeps counts, never records.  Tallies can be merged, so workers count separately.
 """
 
 from __future__ import annotations
@@ -27,20 +27,23 @@ __all__ = ["NO_PHASE", "Tally", "as_json"]
 NO_PHASE = "no phase"
 
 SOON = 20
-"""Schedules up to which a campaign that failed cannot have tried everything."""
+"""A campaign that fails within this many schedules gets no warnings about what it had no time to try."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
 
 class Tally(msgspec.Struct):
-    """Counts of many runs.
+    """Counts accumulated over many runs.
 
-    `struck` maps kind of fault and phase of its victim to how often it struck; `idle` maps kind and reason (nothing,
-    over-budget, never-reached, run-ended) to how often it did not.  `operations` maps function and outcome, `properties` name and status,
-    to counts.  `aims` maps each role, phase and kill point that the scenario names to how many runs had it.  `absent` maps each
-    expected host to how many runs it was not running at the end of, because its program had
-    returned, and `escapes` each place at which a host reached the real world to how many runs it did so in.  `wall_seconds` is for the
-    caller to fill in, since nothing here reads a clock.
+    Attributes:
+        struck: The number of injected faults, by fault kind and by the phase of the target.
+        idle: The number of faults without effect, by kind and by reason: `nothing`, `over-budget`, `never-reached` or `run-ended`.
+        operations: The number of operations, by function and outcome.
+        properties: The number of verdicts, by property name and status.
+        aims: For each role, phase and kill point that the scenario names, the number of runs in which it occurred.
+        absent: For each expected host, the number of runs in which its program had returned before the end.
+        escapes: For each place where a host reached the real world, the number of runs in which it did.
+        wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
     scenario: str = ""
@@ -60,7 +63,7 @@ class Tally(msgspec.Struct):
     escapes: dict[str, int] = {}
     properties: dict[str, dict[str, int]] = {}
     reasons: dict[str, str] = {}
-    """Why each property was not valid: the first reason for being invalid, or else for being undecided."""
+    """For each property that was not always valid, the reason of its first invalid verdict, or else of its first unknown one."""
     nemeses: dict[str, int] = {}
     """The number of schedules that each nemesis contributed to."""
     conditions: dict[str, int] = {}
@@ -71,9 +74,9 @@ class Tally(msgspec.Struct):
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
     ) -> None:
-        """Name kinds of faults and operations that should occur, and hosts that should run to the end, so that absence is seen.
+        """Register the faults, operations and hosts to expect, so that their absence causes a warning.
 
-        `aims` are `role leader`, `phase commit`, `kill point after-append`.
+        `hosts` should run until the end.  `aims` look like `role leader`, `phase commit` or `kill point after-append`.
         """
         for aim in aims:
             self.aims.setdefault(aim, 0)
@@ -85,7 +88,7 @@ class Tally(msgspec.Struct):
             self.absent.setdefault(host, 0)
 
     def add(self, record: Record) -> None:
-        """Count one run.  Cost: one pass over its events and strikes."""
+        """Count one run.  Cost: one pass over its events and faults."""
         self.scenario = self.scenario or record.schedule.scenario
         self.schedules += 1
         self.virtual_seconds += record.ended
@@ -99,9 +102,9 @@ class Tally(msgspec.Struct):
                 _count(phases, strike.phase or NO_PHASE)
             else:
                 _count(self.idle.setdefault(strike.fault, {}), strike.effect)
-        came = {strike.action for strike in record.strikes}
+        attempted = {strike.action for strike in record.strikes}
         for number, action in enumerate(record.schedule.actions):
-            if isinstance(action, Inject) and number not in came:
+            if isinstance(action, Inject) and number not in attempted:
                 self.struck.setdefault(action.fault.kind(), {})
                 _count(self.idle.setdefault(action.fault.kind(), {}), "run-ended")
         pending: dict[int, str] = {}
@@ -133,7 +136,7 @@ class Tally(msgspec.Struct):
             _count(self.nemeses, name)
         for name, held in record.statistics.conditions.items():
             _count(self.conditions, name, int(held))
-        for verdict in _one_each(record.verdicts):
+        for verdict in _worst_per_name(record.verdicts):
             counts = self.properties.setdefault(verdict.name, {})
             _count(counts, verdict.status.value)
             if verdict.status is Status.INVALID and counts[verdict.status.value] == 1:
@@ -142,7 +145,7 @@ class Tally(msgspec.Struct):
                 self.reasons.setdefault(verdict.name, verdict.reason)
 
     def merge(self, other: Tally) -> None:
-        """Add the counts of another tally; `wall_seconds` adds up too, so workers side by side are the caller's to correct."""
+        """Add the counts of another tally.  `wall_seconds` is added too, so the caller must correct it for parallel workers."""
         self.scenario = self.scenario or other.scenario
         for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
@@ -160,7 +163,7 @@ class Tally(msgspec.Struct):
 
     @property
     def in_short(self) -> str:
-        """What struck, and how often operations succeeded, on one line: `kill 12, pause 0; read 90 of 93 ok`."""
+        """One line with the injected faults and the successful operations: `kill 12, pause 0; read 90 of 93 ok`."""
         struck = [f"{clean(kind, 24)} {sum(phases.values()):,}" for kind, phases in sorted(self.struck.items())]
         succeeded = [
             f"{clean(function, 24)} {outcomes.get('ok', 0):,} of {sum(outcomes.values()):,} ok"
@@ -175,27 +178,31 @@ class Tally(msgspec.Struct):
 
     @property
     def dead(self) -> str | None:
-        """A sentence if operations were called and none of them ever succeeded, or None."""
+        """A warning if operations were called and none of them succeeded, or else None."""
         called = sum(number for outcomes in self.operations.values() for number in outcomes.values())
         if not called or any(outcomes.get("ok") for outcomes in self.operations.values()):
             return None
         none = f"none of {called:,} operations was ok" if called > 1 else "the only operation was not ok"
-        return f"The system never did anything for a client: {none}, so nothing was put to the test."
+        return f"The system never served a client: {none}, so nothing was tested."
 
     @property
     def status(self) -> Status:
-        """Invalid if any property failed in any run, else unknown if any was undecided, or nothing was run or succeeded, else valid."""
-        said = [status for counts in self.properties.values() for status, number in counts.items() if number]
-        said += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules else []
-        return next((status for status in (Status.INVALID, Status.UNKNOWN) if status.value in said), Status.VALID)
+        """The overall verdict.
+
+        It is invalid if a property failed in any run.  Otherwise it is unknown if a verdict was unknown, no schedule ran, or every
+        operation was unsuccessful.
+        """
+        statuses = [status for counts in self.properties.values() for status, number in counts.items() if number]
+        statuses += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules else []
+        return next((status for status in (Status.INVALID, Status.UNKNOWN) if status.value in statuses), Status.VALID)
 
     @property
     def warnings(self) -> list[str]:
-        """Where the exploration was vacuous, in sentences; empty if nowhere."""
+        """One sentence for each thing that the campaign did not exercise."""
         if not self.schedules:
             return ["No schedule was run."]
         found = []
-        # A violation ends the search; if it does so soon, that much was not tried is its doing, and no news.
+        # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
         cut_short = self.schedules <= SOON and any(counts.get("invalid") for counts in self.properties.values())
         for kind in sorted(self.struck):
             if not sum(self.struck[kind].values()):
@@ -203,7 +210,7 @@ class Tally(msgspec.Struct):
                 tried = sum(idle.values()) - idle.get("run-ended", 0)
                 attempts = counted(tried, "attempt")
                 if tried or not cut_short:
-                    found.append(f"{kind} never struck{f' in {attempts}' if tried else ': it was never tried'}.")
+                    found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
         for function in sorted(self.operations):
             if not self.operations[function].get("ok"):
                 tried = sum(self.operations[function].values())
@@ -211,7 +218,7 @@ class Tally(msgspec.Struct):
                     found.append(f"No {function} was ok{f' of {tried:,}' if tried else ': it was never called'}.")
         for aim, number in self.aims.items():
             if not number and self.schedules > SOON:
-                found.append(f"The scenario names the {aim}, and no host ever had it: is that its name?")
+                found.append(f"The scenario names the {aim}, but no host ever reported it.  Check the spelling.")
         if not cut_short:
             found += [f'The condition "{clean(name, 80)}" never held.' for name in self.never_held]
             found += [f"The nemesis {clean(name, 40)} drew no schedule." for name, number in self.nemeses.items() if not number]
@@ -226,13 +233,13 @@ class Tally(msgspec.Struct):
 
 
 def as_json(tally: Tally) -> str:
-    """The tally as one line of JSON, with its verdict and its warnings."""
+    """Return the tally as one line of JSON, with its verdict and its warnings."""
     data = {"verdict": tally.status.value, "warnings": tally.warnings, **msgspec.structs.asdict(tally)}
     return msgspec.json.encode(data, order="deterministic").decode("utf-8")
 
 
-def _one_each(verdicts: Iterable[Verdict]) -> Iterable[Verdict]:
-    """One verdict per name, the worst: a property may be given twice, and `NoCrash` is there without being given."""
+def _worst_per_name(verdicts: Iterable[Verdict]) -> Iterable[Verdict]:
+    """Return the worst verdict for each name.  Names can repeat: a property may be listed twice, and `NoCrash` is always added."""
     found: dict[str, Verdict] = {}
     for verdict in verdicts:
         known = found.setdefault(verdict.name, verdict)

@@ -1,4 +1,4 @@
-"""The summary of an exploration for people who look at a terminal: a `Tally` as tables."""
+"""Render a `Tally` for the terminal, as a short summary or as tables."""
 
 from __future__ import annotations
 
@@ -14,35 +14,48 @@ from ..properties.verdict import Status
 from .formatting import clean, counted
 from .stats import NO_PHASE, Tally
 
-__all__ = ["summary_table"]
+__all__ = ["short_summary", "summary_table"]
 
 _NOT_KILL_POINTS = ("send", "deliver", "disk")
 _MEANINGS = {
-    "nothing": "nothing: it did not apply, the host was down, paused or cut off already, or nobody held the role",
-    "over-budget": "over budget: it would have impaired more hosts than a quorum-safe run may",
-    "never-reached": "not reached: the boundary that it waited for was not crossed before the faults ended",
-    "run-ended": "run ended: a violation had ended the run before its time",
-    "info": "info: nobody knows whether the operation happened",
+    "nothing": "no effect: the host was already down, paused or partitioned, no host had the role, or the fault did not apply",
+    "over-budget": "over budget: a quorum-safe run may not impair this many hosts",
+    "never-reached": "not reached: the injection point was not reached before the faults ended",
+    "run-ended": "run ended: a violation ended the run before the fault was due",
+    "info": "info: the client did not learn whether the operation took effect",
 }
-"""What columns mean, told below a table in which they are not empty."""
-FEWER = "in fewer runs than there are: what must happen in the end is only asked where faults left a quorum and nothing else failed"
+"""Explanations of columns.  Each is printed below its table if the column has a nonzero count."""
+FEWER = "fewer verdicts than runs: liveness is checked only if the faults left a quorum and no other property failed"
 _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOWN: "bold yellow"}
 
 
+def short_summary(tally: Tally) -> RenderableType:
+    """Return three lines: the size of the campaign, its faults and operations, and the verdict.
+
+    Warnings and the reasons for unknown verdicts come before the last line.  The reasons for failures are left to the caller.
+    """
+    injected = sum(sum(phases.values()) for phases in tally.struck.values())
+    called = sum(sum(outcomes.values()) for outcomes in tally.operations.values())
+    succeeded = sum(outcomes.get("ok", 0) for outcomes in tally.operations.values())
+    operations = f", {succeeded:,} of {counted(called, 'operation')} ok" if called else ""
+    activity = Text(f"{counted(injected, 'fault')} injected{operations} (--verbose shows the tables)")
+    return Group(_headline(tally), activity, *_verdict(tally, failures=False))
+
+
 def summary_table(tally: Tally) -> RenderableType:
-    """The summary for a terminal of 80 columns and more."""
+    """Return the full summary with tables, for a terminal of at least 80 columns."""
     parts: list[RenderableType] = [_headline(tally)]
     if tally.struck:
         parts += [Padding(_faults(tally), ABOVE), *_meanings(tally.idle.values())]
     tables = [table for table in (_operations(tally), _properties(tally)) if table.row_count]
     if tables:
-        # The blank line is part of each table, so that it is there too where they stand one below the other.
+        # Each table includes its blank line, so the gap remains when a narrow terminal stacks the tables.
         parts += [Columns([Padding(table, (1, 4, 0, 0)) for table in tables], padding=0), *_meanings(tally.operations.values())]
         if any(sum(counts.values()) < tally.schedules for counts in tally.properties.values()):
             parts.append(Padding(Text(FEWER, style="dim"), (0, 0, 0, 2)))
     crossed = _kill_points(tally)
     if crossed is not None:
-        parts += [Padding(Text("kill points crossed", style="dim"), ABOVE), Padding(crossed, (0, 0, 0, 2))]
+        parts += [Padding(Text("kill points reached", style="dim"), ABOVE), Padding(crossed, (0, 0, 0, 2))]
     for title, counts in (("schedules by nemesis", tally.nemeses), ("runs in which a condition held", tally.conditions)):
         if counts:
             ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
@@ -55,7 +68,7 @@ ABOVE = (1, 0, 0, 0)
 
 
 def _meanings(counts: Iterable[Mapping[str, int]]) -> list[RenderableType]:
-    """What those columns of a table mean that count something and do not explain themselves."""
+    """Return the explanations of the columns that have a nonzero count."""
     counted = {name for row in counts for name, number in row.items() if number}
     return [Padding(Text(meaning, style="dim"), (0, 0, 0, 2)) for name, meaning in _MEANINGS.items() if name in counted]
 
@@ -75,14 +88,14 @@ def _headline(tally: Tally) -> Text:
 def _faults(tally: Tally) -> Table:
     ended = any(idle.get("run-ended") for idle in tally.idle.values())
     effects = ("nothing", "over-budget", "never-reached", *(("run-ended",) if ended else ()))
-    table = _table("fault", "struck", "in phase", "nothing", "over\nbudget", "not\nreached", *(("run\nended",) if ended else ()))
+    table = _table("fault", "injected", "in phase", "no\neffect", "over\nbudget", "not\nreached", *(("run\nended",) if ended else ()))
     table.columns[2].justify = "left"
     table.columns[2].no_wrap = False
     for kind in sorted(tally.struck):
         phases, idle = tally.struck[kind], tally.idle.get(kind, {})
         total = sum(phases.values())
         ordered = sorted(phases.items(), key=lambda item: (-item[1], item[0]))
-        # Where hosts observe no phase there is nothing to tell.
+        # Leave the cell empty if the hosts report no phases.
         words = ", ".join(f"{clean(phase, 24)} {number:,}" for phase, number in ordered) if [*phases] != [NO_PHASE] else ""
         cells = [_number(idle.get(effect, 0)) for effect in effects]
         table.add_row(clean(kind, 24), Text(f"{total:,}", style="" if total else "bold yellow"), words, *cells)
@@ -114,39 +127,39 @@ def _properties(tally: Tally) -> Table:
 
 
 def _kill_points(tally: Tally) -> Text | None:
-    """Kill points by name; sends, deliveries and disk operations are in the headline's spirit, not here."""
+    """Return the hit count of each named kill point.  Sends, deliveries and disk operations are left out."""
     names = [name for name in sorted(tally.boundaries) if name.split(":")[0] not in _NOT_KILL_POINTS]
     return Text(", ".join(f"{clean(name, 40)} {tally.boundaries[name]:,}" for name in names)) if names else None
 
 
-def _verdict(tally: Tally) -> list[RenderableType]:
-    """Warnings, what was wrong, and the verdict."""
+def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
+    """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
     lines: list[RenderableType] = [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
-    # The first violation stops a run, which leaves its other properties undecided: beside a failure that is no news.
+    # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
     told = {
         name: reason
         for name, reason in tally.reasons.items()
-        if tally.status is not Status.INVALID or tally.properties[name].get("invalid")
+        if tally.status is not Status.INVALID or (failures and tally.properties[name].get("invalid"))
     }
     lines += [Text(f"{clean(name, 60)}: {clean(reason, 300)}", style=colour) for name, reason in told.items()]
-    return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_counted(tally)}")]
+    return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")]
 
 
-def _counted(tally: Tally) -> str:
-    """How many properties failed and which; or, if none did, that nothing was tested, or how many were undecided, or that all held."""
+def _explain_verdict(tally: Tally) -> str:
+    """Return the text after the verdict: the failed properties, a vacuous campaign, the unknown properties, or that all held."""
     every = len(tally.properties)
     of = f"of {every} {'property' if every == 1 else 'properties'}"
     failed = [name for name, counts in tally.properties.items() if counts.get("invalid")]
     if failed:
         return f"{len(failed)} {of} failed: {', '.join(clean(name, 60) for name in failed)}"
     if tally.dead is not None:
-        return "vacuous: no operation was ever ok, so that the properties held means nothing"
+        return "vacuous: no operation was ever ok, so the properties were not tested"
     undecided = [name for name, counts in tally.properties.items() if counts.get("unknown")]
     if undecided:
         return f"none {of} failed, {len(undecided)} undecided: {', '.join(clean(name, 60) for name in undecided)}"
     held = f"{every} {of} held" if every else "no property was checked"
-    return f"{held}, but not everything was put to the test (see above)" if tally.warnings else held
+    return f"{held}, but not everything was tested (see above)" if tally.warnings else held
 
 
 def _table(first: str, *rest: str) -> Table:

@@ -1,7 +1,7 @@
-"""Runs in plain lines: verdicts, schedules, operations, events, states of hosts.
+"""Format verdicts, schedules, operations, events and host states as plain lines.
 
-Pure functions from data to lists of lines without markup or trailing blanks; whoever calls prints, colours or indents them.
-Columns are padded to the widest entry, so a few lines stay a table when they are pasted into a bug report.
+The functions are pure.  Their lines have no markup and no trailing spaces, and the caller prints, colours or indents them.  Columns are
+padded with spaces, so a table survives being pasted into a bug report.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from ..sim.trace import TraceEvent
-from .formatting import clean, counted, duration, event_text, idle_text, instant, scheduled, seconds, value_text
+from .formatting import clean, counted, detail_text, duration, event_text, idle_text, instant, scheduled, seconds, value_text
 from .hosts import HostState, states_at
 from .verdicts import columns, indented, operation_lines, verdict_lines
 
@@ -44,39 +44,40 @@ __all__ = [
 ]
 
 CALMED = "all faults end"
-"""What the calm phase begins with, as a line of a schedule."""
+"""The line of a schedule that marks the start of the recovery phase."""
 
 _ASKED = 3
-"""So many of the hosts that a call asked are named."""
+"""The most hosts that are named as the recipients of one call."""
 _NONE: Mapping[int, str] = MappingProxyType({})
 _SHAPES = {
     "isolate": "partition {} from all other hosts of the system",
-    "inbound": "partition {}, it hears nothing of the other hosts",
-    "outbound": "partition {}, no other host hears it",
+    "inbound": "partition {}, dropping messages to it",
+    "outbound": "partition {}, dropping messages from it",
     "halves": "partition the system in two, {} on a side without a majority",
     "bridge": "partition the system in two, {} still reaches both sides",
-    "majorities-ring": "partition the system, every host still hears a majority",
+    "majorities-ring": "partition the system, every host still reaches a majority",
 }
 _KEPT = {
-    "none": "none of what was not synced",
-    "all": "all of what was not synced",
-    "zeros": "zeros in place of what was not synced",
-    "zeros:1": "zeros in place of the last unit not synced",
-    "zeros:": "zeros in place of the last {} unsynced units",
-    "prefix:": "the first {} units not synced",
-    "subset:": "half of what was not synced (subset:{})",
-    "units:": "only units {} of those not synced",
+    "none": "loses all unsynced changes",
+    "all": "keeps all unsynced changes",
+    "zeros": "replaces unsynced data with zeros",
+    "zeros:1": "replaces the last unsynced change with zeros",
+    "zeros:": "replaces the last {} unsynced changes with zeros",
+    "prefix:1": "keeps only the first unsynced change",
+    "prefix:": "keeps the first {} unsynced changes",
+    "subset:": "keeps a random half of the unsynced changes (subset:{})",
+    "units:": "keeps only the unsynced changes numbered {}",
 }
 
 
 def failing_lines(record: Record) -> list[str]:
-    """Every invalid verdict with its evidence, once if a property was given twice."""
-    told = [tuple(verdict_lines(verdict, record.history)) for verdict in record.verdicts if verdict.status is Status.INVALID]
-    return [line for lines in dict.fromkeys(told) for line in lines]
+    """Return each invalid verdict with its evidence.  A property that was listed twice appears once."""
+    texts = [tuple(verdict_lines(verdict, record.history)) for verdict in record.verdicts if verdict.status is Status.INVALID]
+    return [line for lines in dict.fromkeys(texts) for line in lines]
 
 
 def failure_lines(record: Record) -> list[str]:
-    """Why the run failed: each invalid verdict with its operations, then the schedule and what its faults struck."""
+    """Return the report of a failed run: the invalid verdicts, then the schedule with the effect of each action."""
     return [*failing_lines(record), f"Schedule ({conditions_text(record)}):", *run_lines(record)]
 
 
@@ -90,22 +91,23 @@ def conditions_text(record: Record, *, seed: bool = True) -> str:
 
 
 def settings_text(record: Record) -> str:
-    """The settings that somebody has changed, with a semicolon behind them: `settings batch 1; `, or nothing."""
+    """Return the changed settings as a prefix such as `settings batch 1; `, or an empty string."""
     changed = ", ".join(f"{name} {value_text(value, 40)}" for name, value in record.changed.items())
     return f"settings {changed}; " if changed else ""
 
 
 def run_lines(record: Record) -> list[str]:
-    """The schedule of a run, with all that the record knows of what became of its actions."""
+    """Return the schedule of a run, with the effect of each action."""
     return schedule_lines(record.schedule, record.strikes, others=deeds(record), calmed=record.calmed)
 
 
 def schedule_lines(
     schedule: Schedule, strikes: Sequence[Strike] = (), *, others: Mapping[int, str] = _NONE, calmed: float | None = None
 ) -> list[str]:
-    """Actions and overrides in the order of time, each action with what became of it (see `failure_lines`), at length.
+    """Return one line per action and override, in time order, with the effect of each action.
 
-    `others` is what became of actions that are no strikes (see `deeds`), and `calmed` when all faults ended at once (see `Record`).
+    `others` maps the position of an action to an effect that is not in `strikes` (see `deeds`).  `calmed` is the time at which all faults
+    were ended (see `Record`).
     """
     results = {place: [what] for place, what in others.items()}
     for strike in strikes:
@@ -121,12 +123,12 @@ def schedule_lines(
     messages = [override for override in schedule.overrides if isinstance(override, MessageNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in messages]
     rows.sort(key=lambda row: row[0])
-    rows += [(0.0, ("", line, "", "")) for line in _within_hosts(schedule.overrides)]
+    rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
     return indented(columns([row for _, row in rows]))
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:
-    """Positions of the faults that would have lasted longer, had not all faults ended at that time."""
+    """Return the positions of the faults that were still active at `calmed`, when all faults were ended."""
     if calmed is None:
         return frozenset()
     lengths = {place: action.fault.duration for place, action in enumerate(schedule.actions) if isinstance(action, Inject)}
@@ -134,62 +136,64 @@ def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | Non
 
 
 def action_text(action: Action, *, at_length: bool = False, cut_short: bool = False) -> tuple[str, str]:
-    """What an action is, and for how long or where it strikes: `("partition leader isolate", "for 1.0 s")`.
+    """Return what an action does, and when or for how long: `("partition leader isolate", "for 1.0 s")`.
 
-    `at_length` spells out a fault's parameters, for which pictures have no room.  One that was `cut_short` lasted until all faults ended,
-    whatever its duration is.
+    `at_length` spells out a fault's parameters, for which diagrams have no room.  A fault that was `cut_short` is shown as lasting until
+    all faults end.
     """
     if isinstance(action, Call):
         arguments = "".join(f" {value_text(value, 40)}" for value in action.arguments.values())
         return clean(f"{action.client} {action.operation}{arguments}", 100), ""
     length = f"for {duration(action.fault.duration)}" if action.fault.duration else ""
     length = "until all faults end" if cut_short else length
-    what = clean(_fault_at_length(action.fault) if at_length else action.fault.describe(), 100)
+    what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length
     boundary = action.boundary
-    where = f"at the {_ordinal(boundary.ordinal)} {boundary.event} of {boundary.host}"
+    host = "any host" if boundary.host == "any" else boundary.host
+    where = f"when {host} reaches {boundary.event} the {_ordinal(boundary.ordinal)} time"
     where += f" in phase {boundary.phase}" if boundary.phase else ""
-    return what, clean(" ".join(filter(None, (where, length))), 100)
+    return what, clean(", ".join(filter(None, (where, length))), 120)
 
 
-def _fault_at_length(fault: Fault) -> str:
-    """`power-loss n1, keeps none of what was not synced`."""
+def _describe_fault(fault: Fault) -> str:
+    """Describe a fault in full: `power-loss n1, loses all unsynced changes`."""
     if isinstance(fault, PowerLoss):
         form, colon, which = fault.keep.partition(":")
-        return f"power-loss {fault.target}, keeps {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
+        target = "on any host" if fault.target == "any" else fault.target
+        return f"power-loss {target}, {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
     if isinstance(fault, Partition):
         return _SHAPES[fault.shape].format(fault.target)
     return fault.describe()
 
 
 def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) -> str:
-    """What became of a fault: `struck n1, phase idle`, `did nothing: over budget`.
+    """Describe the effect of a fault: `injected on n1, phase idle` or `did nothing: over budget`.
 
-    `at_length` says what that means, and `when` tells the time of one that struck, for those that have waited.
+    `at_length` adds an explanation.  `when` adds the time, which is useful for a fault that waited for an injection point.
     """
     if not strike.struck:
         return idle_text(strike.effect, strike.detail, at_length=at_length)
-    parts = [f"struck {' '.join(strike.hosts)}".strip() + (f" at {seconds(strike.time)}" if when else "")]
+    parts = [(f"injected on {' '.join(strike.hosts)}" if strike.hosts else "injected") + (f" at {seconds(strike.time)}" if when else "")]
     parts += [f"phase {strike.phase}"] if strike.phase else []
-    return clean(", ".join([*parts, *([strike.detail] if strike.detail else [])]), 400 if at_length else 100)
+    return clean(", ".join([*parts, *([detail_text(strike.detail)] if strike.detail else [])]), 400 if at_length else 100)
 
 
 def deeds(record: Record) -> dict[int, str]:
-    """What became of actions besides the strikes of faults, by position: `asked n1 n2`, `did not begin: c1 was busy`."""
-    told = {place: clean(f"asked {_first(hosts)}", 100) for place, hosts in record.asked.items()}
+    """Return the effects that are not in `record.strikes`, by action position: `asked n1 n2`, `did not begin: c1 was busy`."""
+    texts = {place: clean(f"asked {_abbreviate_hosts(hosts)}", 100) for place, hosts in record.asked.items()}
     for place, why in record.missed.items():
-        told[place] = clean(f"did not {'begin' if isinstance(record.schedule.actions[place], Call) else 'strike'}: {why}", 100)
-    return told
+        texts[place] = clean(f"{'did not begin' if isinstance(record.schedule.actions[place], Call) else 'not injected'}: {why}", 100)
+    return texts
 
 
-def _first(hosts: Sequence[str]) -> str:
+def _abbreviate_hosts(hosts: Sequence[str]) -> str:
     more = f" and {len(hosts) - _ASKED} more" if len(hosts) > _ASKED else ""
     return f"{' '.join(hosts[:_ASKED])}{more}"
 
 
 def override_text(override: Override) -> str:
-    """What an override of one noise decision does: `drop n1 -> n2`."""
+    """Describe an override of one noise decision: `drop n1 -> n2`."""
     if isinstance(override, MessageNoise):
         which = f" ({_ordinal(override.ordinal + 1)} sent at that time)" if override.ordinal else ""
         deeds = ["drop"] if override.drop else [f"delay by {duration(override.delay)}"] if override.delay else []
@@ -200,8 +204,8 @@ def override_text(override: Override) -> str:
     return f"{override.host} runs some tasks in another order"
 
 
-def _within_hosts(overrides: Iterable[Override]) -> Iterator[str]:
-    """What noise does to disks and to the order of tasks, a line for each host: of single operations one would only see the number."""
+def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
+    """Summarize the disk and task-order overrides in one line per host.  Individual ones would tell the reader nothing more."""
     slow: dict[str, list[float]] = {}
     orders: dict[str, int] = {}
     for override in overrides:
@@ -216,13 +220,13 @@ def _within_hosts(overrides: Iterable[Override]) -> Iterator[str]:
 
 
 def noise_text(noise: Noise) -> str:
-    """`noise 0`, or what is not zero: `noise: latency 1.0, loss 0.05`."""
+    """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`."""
     parts = [f"{name} {getattr(noise, name):g}" for name in noise.__struct_fields__ if getattr(noise, name)]
     return f"noise: {', '.join(parts)}" if parts else "noise 0"
 
 
 def operations_table(history: History) -> list[dict[str, Value]]:
-    """One row per operation, in the order of invocations, ready for `pandas.DataFrame`.  Times are virtual seconds."""
+    """Return one row per operation, in invocation order, ready for `pandas.DataFrame`.  Times are virtual seconds."""
     return [
         {
             "id": operation.id,
@@ -242,9 +246,9 @@ def operations_table(history: History) -> list[dict[str, Value]]:
 def timeline_lines(
     events: Iterable[TraceEvent], *, since: float = 0.0, until: float | None = None, kinds: Iterable[str] | None = None
 ) -> list[str]:
-    """Events between two virtual times (seconds, both included), one per line: index, time, host, kind, what happened.
+    """Return one line per event from `since` to `until` (virtual seconds, inclusive): index, time, host, kind and details.
 
-    `kinds` keeps only events of those kinds (see `TraceEvent`), and operations of disks that failed.
+    If `kinds` is given, only those kinds of `TraceEvent` and failed disk operations are included.
     """
     wanted = None if kinds is None else frozenset(kinds)
     rows = [
@@ -257,7 +261,7 @@ def timeline_lines(
 
 
 def state_lines(states: Mapping[str, HostState]) -> list[str]:
-    """One line per host: `n1   up  role=leader  term=3`."""
+    """Return one line per host: `n1   up  role=leader  term=3`."""
     return columns([(host, state.describe()) for host, state in states.items()], gap=3)
 
 

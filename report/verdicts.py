@@ -1,6 +1,6 @@
-"""Verdicts and operations in plain lines.
+"""Format verdicts and operations as plain lines.
 
-A recorded history is judged without a simulator, so this knows none: `killpoint check` begins in half the time.
+This module does not import the simulator, which halves the start-up time of `killpoint check`.
 """
 
 from __future__ import annotations
@@ -16,40 +16,40 @@ __all__ = ["columns", "indented", "operation_lines", "verdict_lines"]
 
 
 def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]:
-    """The verdict as a sentence, and below it its evidence, indented.
+    """Return the verdict as a sentence, followed by its indented evidence.
 
-    Operations that the evidence names but its lines do not show are looked up in `history` and shown first.
+    Operations that the evidence refers to but does not print are looked up in `history` and shown first.
     """
     reason = verdict.reason.rstrip(".")
     lines = [f"{clean(verdict.name, 200)} {SAID[verdict.status]}{': ' if reason else ''}{clean(reason, 2000)}."]
     if verdict.evidence is None:
         return lines
-    told = [clean(line, 2000) for line in verdict.evidence.lines]
+    details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    untold = [operation for operation in named if not any(line.startswith((_called(operation), f"T{operation.id} (")) for line in told)]
-    return [*lines, *indented(operation_lines(untold, history.operations if history is not None else ())), *indented(told)]
+    unlisted = [one for one in named if not any(line.startswith((_format_call(one), f"T{one.id} (")) for line in details)]
+    return [*lines, *indented(operation_lines(unlisted, history.operations if history is not None else ())), *indented(details)]
 
 
 def operation_lines(operations: Sequence[Operation], history: Sequence[Operation] = ()) -> list[str]:
-    """One line per operation: `c1 write(3)   0.100 s .. 0.141 s   ok`.
+    """Return one line per operation: `c1 write(3)   0.100 s .. 0.141 s   ok`.
 
-    None is what an operation found, not just `ok`, if others of its function, there or elsewhere in `history`, found something.
+    A result of None is shown as `-> None` instead of `ok` if the same function returned another value in `operations` or `history`.
     """
     finding = {done.function for done in (*operations, *history) if done.outcome is Outcome.OK and done.result is not None}
     rows = [
-        (_called(operation), span, clean(_end(operation, finds=operation.function in finding), 100))
+        (_format_call(operation), span, clean(_format_outcome(operation, finds=operation.function in finding), 100))
         for operation, span in zip(operations, spans(operations), strict=True)
     ]
     return columns(rows, gap=3)
 
 
-def _called(operation: Operation) -> str:
+def _format_call(operation: Operation) -> str:
     argument = "" if operation.argument is None else render(operation.argument)
     return clean(f"{operation.process} {operation.function}({argument})", 100)
 
 
-def _end(operation: Operation, *, finds: bool) -> str:
+def _format_outcome(operation: Operation, *, finds: bool) -> str:
     if operation.outcome is Outcome.OK:
         if finds:
             return f"-> {render(operation.result)}"
@@ -60,12 +60,12 @@ def _end(operation: Operation, *, finds: bool) -> str:
 
 
 def indented(lines: Iterable[str]) -> list[str]:
-    """Lines as those that belong to the one before them."""
+    """Indent each line by four spaces."""
     return [f"    {line}" for line in lines]
 
 
 def columns(rows: Sequence[tuple[str, ...]], gap: int = 2) -> list[str]:
-    """Rows padded to columns; the last cell of a row, or one over 60 characters, does not push the others away."""
+    """Pad rows into columns.  The last cell of a row, and any cell over 60 characters, does not widen its column."""
     widths = [0] * (len(rows[0]) if rows else 0)
     for row in rows:
         for column, cell in enumerate(row):

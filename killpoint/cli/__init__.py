@@ -1,10 +1,11 @@
-"""The command line: one module per command, imported only when it is the one that was asked for.
+"""The command line.  Each command has its own module, which is imported only when that command runs.
 
-What every command keeps to: results go to standard output, progress and complaints to standard error; with `--json` standard
-output holds one JSON document and nothing else.  Exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, or output that
-cannot be written, 130 interrupted, 141 the reader of the output has gone.  Bad input is answered with one sentence, never with a
-traceback; so every error that a reader of files or references may raise is a subclass of `ValueError` or `LookupError` of ours, and is
-caught here and nowhere else.
+Results go to standard output.  Progress and errors go to standard error.  With `--json`, standard output is exactly one JSON document.
+
+Exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or unwritable output, 130 interrupted, 141 broken pipe.
+
+Bad input gets a one-line message, never a traceback.  Code that reads files or references must therefore raise one of the errors listed in
+`errors.py`, which `main` catches.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ __all__ = ["main"]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
+    """Run one command and return its exit code."""
     open_closed()
     try:
         code = _run(arguments)
         sys.stdout.flush()
     except KeyboardInterrupt:
-        print("interrupted", file=sys.stderr)  # noqa: T201  # a command line's last word
+        print("interrupted", file=sys.stderr)  # noqa: T201  # errors go to standard error
         return INTERRUPTED
     except BrokenPipeError:
-        abandon_output()  # whoever read it has gone, as `head` does
+        abandon_output()  # the reader closed the pipe, as `head` does
         return UNREAD
     except Exception as error:
         if isinstance(error, OSError) and output_fails():
@@ -52,19 +53,19 @@ def _run(arguments: Sequence[str] | None) -> int:
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
         return int(ended.code or 0)
     if getattr(options, "escapes", None):
-        os.environ["KILLPOINT_ESCAPES"] = options.escapes  # processes that are started inherit it
-    # A scenario is found from the folder one stands in, as `python -m` and pytest find modules.
+        os.environ["KILLPOINT_ESCAPES"] = options.escapes  # child processes inherit it
+    # Find scenarios in the working directory, as `python -m` and pytest do.
     here = str(Path.cwd())
     if here not in sys.path and "" not in sys.path:
-        sys.path.append(here)  # last, as what lies there may be called like a module of Python
+        sys.path.append(here)  # last, so that a local file cannot shadow a standard module
     if options.command not in ("check", "convert"):
         from ..sim.platform import require_posix  # noqa: PLC0415
 
         require_posix(f"`killpoint {options.command}`")
     command = import_module(f".{options.command}", __package__)
-    if options.command in ("check", "convert"):  # which have limits of their own
+    if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))
-    from .heartbeat import judging_limit, patient  # noqa: PLC0415  # heavy
+    from .heartbeat import judging_limit, patient  # noqa: PLC0415  # slow to import
 
     with patient(judging_limit(options)) as options.heartbeat:
         return int(command.run(options))

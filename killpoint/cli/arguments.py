@@ -1,4 +1,4 @@
-"""What the command line accepts.  Imports nothing of ours, so that `killpoint --help` answers at once."""
+"""Parse the command line.  This module imports nothing from Killpoint, so `killpoint --help` is fast."""
 
 from __future__ import annotations
 
@@ -12,66 +12,69 @@ __all__ = ["BAD_INPUT", "FAILED", "INTERRUPTED", "UNKNOWN", "UNREAD", "VALID", "
 
 VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, UNREAD = 0, 1, 2, 3, 130, 141
 
-_CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 the reader of the output has gone"
+_CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 broken pipe"
 _DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
 _SCRIPT = f"{_SCENARIO}, or the path of a plain script with main() and check()"
-_GAPS = "indices may be missing: operations were left out on purpose"
-_IGNORE = "fields of JSON that mean nothing, with commas between; others that nobody knows are errors"
-_FAULTS = "instead of the scenario's own: all, or kinds with commas between (see `killpoint faults`)"
-_PERSISTENCE = "what a power loss can do to a disk: only what was synced is safe, or as on ext4 (default: the scenario's, or posix)"
+_GAPS = "allow gaps in the event indices, for a history that omits operations on purpose"
+_IGNORE = "comma-separated JSON fields to ignore; any other unknown field is an error"
+_FAULTS = "comma-separated fault kinds, or all, to use instead of the scenario's faults (see `killpoint faults`)"
+_PERSISTENCE = "disk model for power losses: posix guarantees only synced data, ext4 adds its ordering (default: the scenario's, or posix)"
+_BUDGET = "inject only faults that leave a quorum, or any faults (default: chosen at random for each schedule)"
+_JOBS = "run on N processes; the result is the same (default 1)"
+_OUT = "folder for failing schedules (default .killpoint)"
 _NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
 
 
 class UsageError(ValueError):
-    """Arguments that make no sense together: says which."""
+    """The arguments are invalid or contradict each other."""
 
 
 class _Parser(argparse.ArgumentParser):
-    """Exits with 3 where argparse would exit with 2, which here means `unknown`."""
+    """A parser that exits with 3 on a usage error.  argparse would exit with 2, which here means `unknown`."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(BAD_INPUT, f"{self.prog}: {message}; see {self.prog} --help\n")
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    """The options; `command` names the module of this package that carries it out.
+    """Parse the arguments.  The `command` attribute of the result names the module of this package that runs the command.
 
     Raises:
-        SystemExit: help or the version was shown (0), or the usage is wrong (3).
+        SystemExit: The help or the version was shown (0), or the usage is wrong (3).
     """
     parser = _Parser(prog="killpoint", description="Break a simulated cluster until a property fails, and say why.", epilog=_CODES)
     parser.add_argument("--version", action=_Version, nargs=0, help="show the version and exit")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
-    _explore(commands.add_parser("explore", help="run schedule after schedule until a property fails", epilog=_CODES))
+    _explore(commands.add_parser("explore", help="run random schedules until a property fails", epilog=_CODES))
     _campaign(commands.add_parser("campaign", help="show the results of a campaign", epilog=_CODES))
     _run(commands.add_parser("run", help="run one schedule, simulated or on real processes", epilog=_CODES))
     _drill(commands.add_parser("drill", help="run planned failures and report on each", epilog=_CODES))
-    _crashes(commands.add_parser("crashes", help="crash at every boundary of a run, and ask the properties", epilog=_CODES))
+    _crashes(commands.add_parser("crashes", help="try a crash at every injection point of a run", epilog=_CODES))
     _states(commands.add_parser("states", help="visit every state of a small system", epilog=_CODES))
-    _replay(commands.add_parser("replay", help="run a saved schedule again and look at it", epilog=_CODES))
+    _replay(commands.add_parser("replay", help="rerun a saved schedule and show its events", epilog=_CODES))
     _diff(commands.add_parser("diff", help="show where two runs first differ", epilog=_DIFF_CODES))
-    _shrink(commands.add_parser("shrink", help="go on shrinking a failing schedule", epilog=_CODES))
-    _check(commands.add_parser("check", help="decide whether a recorded history is right", epilog=_CODES))
-    _convert(commands.add_parser("convert", help="write a history in another format", epilog=_CODES))
-    _determinism(commands.add_parser("determinism", help="check that a scenario's runs do not differ", epilog=_CODES))
+    _shrink(commands.add_parser("shrink", help="continue shrinking a failing schedule", epilog=_CODES))
+    _check(commands.add_parser("check", help="check a recorded history against a model", epilog=_CODES))
+    _convert(commands.add_parser("convert", help="convert a history to another format", epilog=_CODES))
+    _determinism(commands.add_parser("determinism", help="check that a scenario's runs are reproducible", epilog=_CODES))
     scenarios = commands.add_parser("scenarios", help="list the installed scenarios")
     mutants = commands.add_parser("mutants", help="list the planted bugs")
-    mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="only of this scenario")
-    faults = commands.add_parser("faults", help="list the kinds of fault, or tell of one")
-    faults.add_argument("kind", nargs="?", metavar="KIND", help="what it models, what may still be asserted, its parameters")
-    nemeses = commands.add_parser("nemeses", help="list the generators of schedules")
-    nemeses.add_argument("scenario", nargs="?", metavar="SCENARIO", help="include its own, and mark those that do not apply to it")
+    mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="list only this scenario's planted bugs")
+    faults = commands.add_parser("faults", help="list the fault kinds, or describe one")
+    faults.add_argument("kind", nargs="?", metavar="KIND", help="describe this fault kind and its parameters")
+    nemeses = commands.add_parser("nemeses", help="list the nemeses, which generate schedules")
+    nemeses.add_argument("scenario", nargs="?", metavar="SCENARIO", help="add this scenario's nemeses, and mark those that do not apply")
     for command in (scenarios, mutants, faults, nemeses):
-        command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+        command.add_argument("--json", action="store_true", help="print the result as JSON")
     for name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism"):
         commands.choices[name].add_argument(
             "--escapes",
             choices=("error", "warn"),
-            help="where a simulated host reaches the real world: end it with an error (default), or let it, and count",
+            help="when a simulated host reaches the real world, raise an error (default) or allow it and warn",
         )
     options, left = parser.parse_known_args(arguments)
-    if options.command == "drill":  # names of drills may stand behind options, where argparse no longer looks for them
+    if options.command == "drill":  # argparse does not collect drill names that follow an option
         options.drills += [word for word in left if not word.startswith("-")]
         left = [word for word in left if word.startswith("-")]
     if left:
@@ -84,62 +87,63 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
 def _explore(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
-    command.add_argument("--examples", type=_count, metavar="N", help="schedules up to this number (default: for a minute)")
-    command.add_argument("--start", type=_count, default=0, metavar="N", help="go on with the N-th schedule of the seed")
+    command.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: run for a minute)")
+    command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
     command.add_argument(
         "--budget",
         choices=("quorum-safe", "unlimited"),
-        help="faults only as far as the system promises to survive them, or any; without it schedules draw either",
+        help=_BUDGET,
     )
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
-    command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help="on so many processes, to the same end (default 1)")
-    command.add_argument("--dask", metavar="ADDRESS", help="on the workers of the dask.distributed scheduler there, to the same end")
+    command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)
+    command.add_argument("--dask", metavar="ADDRESS", help="run on the workers of this dask.distributed scheduler")
     command.add_argument(
-        "--results", type=Path, metavar="FILE", help="do not end with a failure, and keep what is found in FILE (see `killpoint campaign`)"
+        "--results", type=Path, metavar="FILE", help="continue after failures and store all results in FILE (see `killpoint campaign`)"
     )
-    command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help="where failures go (default .killpoint)")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--verbose", "-v", action="store_true", help="also print tables of faults, operations and properties")
+    command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _campaign(command: argparse.ArgumentParser) -> None:
-    command.add_argument("file", type=Path, metavar="FILE", help="what `killpoint explore --results` has written")
-    command.add_argument("--html", type=Path, metavar="OUT", help="write it as a page")
+    command.add_argument("file", type=Path, metavar="FILE", help="a file written by `killpoint explore --results`")
+    command.add_argument("--html", type=Path, metavar="OUT", help="write the results as an HTML page")
     command.add_argument("--failures", type=Path, metavar="DIR", help="write every failing schedule to a file of its own")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _run(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the file of a schedule, ending in .json")
-    command.add_argument("--real", type=Path, metavar="DIR", help="on operating-system processes, with their files in DIR")
+    command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
     command.add_argument("--seed", type=_integer, metavar="N", help="the campaign's seed (default 0)")
-    command.add_argument("--number", type=_count, metavar="N", help="which of its schedules (default 0)")
+    command.add_argument("--number", type=_count, metavar="N", help="run schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help="without it the schedule draws either")
+    command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help=_BUDGET)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
-    command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as a page")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _drill(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the saved schedule of a drill, ending in .json")
-    command.add_argument("drills", nargs="*", metavar="DRILL", help="which of its drills (default: all; see --list)")
+    command.add_argument("drills", nargs="*", metavar="DRILL", help="the drills to run (default: all; see --list)")
     command.add_argument("--list", action="store_true", help="list the scenario's drills")
     command.add_argument(
         "--documents",
         "--requests",
         type=_count,
         metavar="N",
-        help="calls of the operation that clients call most, half of them at once when the failure strikes (default 20)",
+        help="number of calls of the most frequent operation; half are sent together as the fault is injected (default 20)",
     )
-    command.add_argument("--nodes", type=_count, metavar="N", help="hosts of the system (default: as the scenario has them)")
-    command.add_argument("--seed", type=_integer, metavar="N", help="another run of the same drill (default 0)")
+    command.add_argument("--nodes", type=_count, metavar="N", help="number of hosts in the system (default: the scenario's)")
+    command.add_argument("--seed", type=_integer, metavar="N", help="the seed of the run (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument("--real", type=Path, metavar="DIR", help="on operating-system processes, with their files in DIR")
-    command.add_argument("--report", type=Path, metavar="DIR", help="write Markdown, a page, a journal and the schedule of each drill")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
+    command.add_argument("--report", type=Path, metavar="DIR", help="write each drill's Markdown, HTML, journal and schedule to DIR")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _crashes(command: argparse.ArgumentParser) -> None:
@@ -147,44 +151,44 @@ def _crashes(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--kinds", action=_Joined, metavar="KINDS", help="kinds of crash to try, separated by commas: kill, power-loss (default: both)"
     )
-    command.add_argument("--operations", type=_count, default=20, metavar="N", help="calls of clients in the run (default 20)")
-    command.add_argument("--seed", type=_integer, default=0, metavar="N", help="another run (default 0)")
+    command.add_argument("--operations", type=_count, default=20, metavar="N", help="number of client calls in the run (default 20)")
+    command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the seed of the run (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
     command.add_argument(
         "--states",
         type=_count,
         metavar="N",
-        help="try every disk state where a power loss can leave at most N, and sample elsewhere (default 8; for a plain script 256)",
+        help="try all disk states after a power loss if there are at most N, otherwise sample (default 8; for a plain script 256)",
     )
     command.add_argument(
         "--samples",
         type=_count,
         default=2,
         metavar="N",
-        help="pseudo-random disk states in a sample, besides the classic ones (default 2)",
+        help="random disk states per sample, in addition to the standard ones (default 2)",
     )
     command.add_argument(
-        "--most", type=_count, metavar="N", help="at most so many crashes, of each kind at each kind of boundary as many (default: all)"
+        "--most", type=_count, metavar="N", help="try at most N crashes, spread over the kinds of crash and injection point (default: all)"
     )
     command.add_argument(
         "--exhaustive", action="store_true", help="also try all crashes that differ only in the messages sent within the system"
     )
-    command.add_argument("--noise", action="store_true", help="disks take time; messages are late, overtake each other, and come twice")
-    command.add_argument("--together", action="store_true", help="all hosts of the system crash at once, so that no replica helps")
+    command.add_argument("--noise", action="store_true", help="add disk latency, and delay, reorder and duplicate messages")
+    command.add_argument("--together", action="store_true", help="crash all hosts at once, so that no replica can hide a data loss")
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
-    command.add_argument("--again", action="store_true", help="crash a second time, at every boundary of the recovery")
-    command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help="on so many processes, to the same end (default 1)")
-    command.add_argument("--resume", action="store_true", help="go on where the same command was interrupted")
-    command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help="where failures go (default .killpoint)")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--again", action="store_true", help="crash a second time, at every injection point of the recovery")
+    command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)
+    command.add_argument("--resume", action="store_true", help="resume an interrupted sweep that had the same options")
+    command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _replay(command: argparse.ArgumentParser) -> None:
-    command.add_argument("file", type=Path, metavar="FILE", help="a schedule")
-    command.add_argument("--until", metavar="T", help="only up to this virtual time (3.2s, 350ms), with the state of every host then")
-    command.add_argument("--all", action="store_true", help="every event, messages and disk operations too")
-    command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as a page")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("file", type=Path, metavar="FILE", help="a schedule file")
+    command.add_argument("--until", metavar="T", help="show events up to virtual time T (3.2s, 350ms), and each host's state at T")
+    command.add_argument("--all", action="store_true", help="list every event, including messages and disk operations")
+    command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
     _variant(command, "the schedule")
     command.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
     stop = command.add_mutually_exclusive_group()
@@ -194,12 +198,12 @@ def _replay(command: argparse.ArgumentParser) -> None:
 
 
 def _diff(command: argparse.ArgumentParser) -> None:
-    command.add_argument("file", type=Path, metavar="A", help="a schedule")
+    command.add_argument("file", type=Path, metavar="A", help="a schedule file")
     command.add_argument("other", nargs="?", type=Path, metavar="B", help="another schedule (default: A, with --mutant or --no-mutant)")
     _variant(command, "B")
     command.add_argument("--all", action="store_true", help="after the first difference, list messages and disk operations too")
     command.add_argument("--limit", type=_count, default=20, metavar="N", help="at most N lines in each list (default 20, 0 for all)")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _variant(command: argparse.ArgumentParser, what: str) -> None:
@@ -210,8 +214,8 @@ def _variant(command: argparse.ArgumentParser, what: str) -> None:
 
 def _shrink(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a failing schedule")
-    command.add_argument("--runs", type=_count, default=10_000, metavar="N", help="how many runs it may take (default 10000)")
-    command.add_argument("--seconds", type=_seconds, metavar="S", help="how long it may take (default 60, or KILLPOINT_SHRINKING)")
+    command.add_argument("--runs", type=_count, default=10_000, metavar="N", help="stop after N runs (default 10000)")
+    command.add_argument("--seconds", type=_seconds, metavar="S", help="stop after S seconds (default 60, or KILLPOINT_SHRINKING)")
 
 
 def _check(command: argparse.ArgumentParser) -> None:
@@ -220,59 +224,59 @@ def _check(command: argparse.ArgumentParser) -> None:
         "--model",
         action="append",
         metavar="NAME",
-        help="what it is a history of (see --list), or a specification of your own: file.py:Name; several with commas, or given again",
+        help="the model to check against (see --list), or your own as file.py:Name; repeat the option or use commas for several",
     )
-    for_what = "of a model, for example total=100 of bank or initial=0 of register"
-    command.add_argument("--option", action="append", default=[], metavar="NAME=VALUE", help=for_what)
-    command.add_argument("--isolation", metavar="LEVEL", help="of transactions, for example serializable (default strict-serializable)")
+    option_help = "set a model option, for example total=100 for bank or initial=0 for register"
+    command.add_argument("--option", action="append", default=[], metavar="NAME=VALUE", help=option_help)
+    command.add_argument("--isolation", metavar="LEVEL", help="isolation level, such as serializable (default strict-serializable)")
     command.add_argument(
         "--consistency",
         metavar="NAME",
-        help="instead of linearizable: sequential, regular, strong-regular, safe, k-atomic=K, staleness=SECONDS, causal, "
-        "or a guarantee to sessions (read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads)",
+        help="check this instead of linearizability: sequential, regular, strong-regular, safe, k-atomic=K, staleness=SECONDS, causal, "
+        "or a session guarantee (read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads)",
     )
     command.add_argument("--list", action="store_true", help="list the models")
     command.add_argument("--timeout", type=_seconds, default=60.0, metavar="S", help="give up after S seconds (default 60)")
     command.add_argument("--gaps", action="store_true", help=_GAPS)
     command.add_argument("--ignore", type=_names, default=(), metavar="FIELDS", help=_IGNORE)
-    command.add_argument("--html", type=Path, metavar="OUT", help="draw the history, with the order found or why there is none, as a page")
-    command.add_argument("--memory", type=_megabytes, metavar="MB", help="give up when it takes more (default: half of what is available)")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--html", type=Path, metavar="OUT", help="draw the history and its order or violation as an HTML page")
+    command.add_argument("--memory", type=_megabytes, metavar="MB", help="give up above MB megabytes (default: half of available memory)")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _convert(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a history in any format that check reads; - is standard input")
-    command.add_argument("out", type=Path, metavar="OUT", help="where the other goes; - is standard output")
+    command.add_argument("out", type=Path, metavar="OUT", help="the file to write; - is standard output")
     command.add_argument(
         "--to",
         choices=("jsonl", "edn", "elle", "porcupine"),
         required=True,
-        help="our own JSON Lines; history.edn for Jepsen, Knossos and Elle; JSON for elle-cli; what Porcupine's tests read",
+        help="jsonl for Killpoint, edn for Jepsen, Knossos and Elle, elle (JSON) for elle-cli, porcupine for Porcupine's tests",
     )
     command.add_argument("--gaps", action="store_true", help=_GAPS)
     command.add_argument("--ignore", type=_names, default=(), metavar="FIELDS", help=_IGNORE)
 
 
 def _states(command: argparse.ArgumentParser) -> None:
-    command.add_argument("space", metavar="SPACE", help="raft, or path/to/file.py:ClassName, or package.module:ClassName, of a StateSpace")
-    command.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="give this to the class; may be repeated")
-    command.add_argument("--most", type=_count, default=1_000_000, metavar="N", help="give up after so many states (default 1,000,000)")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("space", metavar="SPACE", help="a StateSpace: raft, path/to/file.py:ClassName or package.module:ClassName")
+    command.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="pass an argument to the class; repeatable")
+    command.add_argument("--most", type=_count, default=1_000_000, metavar="N", help="give up after N states (default 1,000,000)")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _determinism(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
-    command.add_argument("--seeds", type=_count, default=100, metavar="N", help="how many schedules (default 100)")
-    command.add_argument("--start", type=_count, default=0, metavar="N", help="the first of them (default 0)")
+    command.add_argument("--seeds", type=_count, default=100, metavar="N", help="number of schedules to compare (default 100)")
+    command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug")
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
-    command.add_argument("--python", type=Path, metavar="EXE", help="run the second process with this interpreter, which has Killpoint too")
-    command.add_argument("--json", action="store_true", help="one JSON document on standard output")
+    command.add_argument("--python", type=Path, metavar="EXE", help="interpreter for the second process; it needs Killpoint installed")
+    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 class _Version(argparse.Action):
-    """Reading the version from the installed metadata takes longer than all the rest of this module."""
+    """Print the version.  It is looked up only on demand, because reading package metadata is slow."""
 
     def __call__(self, parser: argparse.ArgumentParser, *_: object) -> None:
         from importlib.metadata import version  # noqa: PLC0415
@@ -293,7 +297,7 @@ def _whole(text: str) -> int:
     try:
         return int(text)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is no whole number") from None
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number") from None
 
 
 def _integer(text: str) -> int:
@@ -318,11 +322,11 @@ def _seconds(text: str) -> float:
     with suppress(ValueError):
         if float(text) > 0:
             return float(text)
-    raise argparse.ArgumentTypeError(f"{text} is no positive number of seconds")
+    raise argparse.ArgumentTypeError(f"{text} is not a positive number of seconds")
 
 
 def _megabytes(text: str) -> float:
     with suppress(ValueError):
         if float(text) > 0:
             return float(text)
-    raise argparse.ArgumentTypeError(f"{text} is no positive number of megabytes")
+    raise argparse.ArgumentTypeError(f"{text} is not a positive number of megabytes")

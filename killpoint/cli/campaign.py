@@ -1,4 +1,4 @@
-"""`killpoint campaign FILE`: what the results of a campaign say, as tables, as a page, and as schedules to replay."""
+"""`killpoint campaign FILE`: show the results of a campaign as tables or a page, and export its failing schedules."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ __all__ = ["run", "show_report"]
 
 
 def run(options: Namespace) -> int:
-    """Show a file; the exit code says what is in it."""
+    """Show a results file and return the exit code for its verdict."""
     if options.html is not None:
         refuse_unwritable(options.html, options.file)
     with Results(options.file) as results:
@@ -31,13 +31,13 @@ def run(options: Namespace) -> int:
         if options.failures is not None:
             written = _write_failures(results, options.failures)
             if not options.json:
-                told = f"{counted(written, 'schedule')} written to {options.failures}; `killpoint shrink FILE` shrinks one."
-                show(["", told if written else f"Nothing failed, so nothing is written to {options.failures}."])
+                message = f"{counted(written, 'schedule')} written to {options.failures}; `killpoint shrink FILE` shrinks one."
+                show(["", message if written else f"Nothing failed, so nothing is written to {options.failures}."])
     return code_of(report.tally.status)
 
 
 def show_report(report: CampaignReport, *, plain: bool) -> None:
-    """Write it to standard output, `plain` as JSON."""
+    """Print the report to standard output, as JSON if `plain` is true."""
     if plain:
         head = {"scenario": report.scenario, "mutant": report.mutant, "verdict": report.tally.status.value}
         counts = {"seeds": report.seeds, "summary": json.loads(as_json(report.tally))}
@@ -48,10 +48,10 @@ def show_report(report: CampaignReport, *, plain: bool) -> None:
 
 
 def _write_failures(results: Results, folder: Path) -> int:
-    """Write each failing schedule to a file; how many there are.
+    """Write each failing schedule to a file, and return the number of files.
 
     Raises:
-        ResultsError: the folder cannot be written to.
+        ResultsError: The folder cannot be written to.
     """
     written = 0
     for seed, failed in results.failures():

@@ -1,4 +1,4 @@
-"""How commands write: results to standard output, progress to standard error, JSON alone when it was asked for."""
+"""Output helpers for commands.  Results go to standard output, and progress goes to standard error."""
 
 from __future__ import annotations
 
@@ -36,15 +36,15 @@ _CODES = {Status.VALID: VALID, Status.INVALID: FAILED, Status.UNKNOWN: UNKNOWN}
 
 
 def code_of(status: Status) -> int:
-    """The exit code that a verdict means."""
+    """Return the exit code for a verdict."""
     return _CODES[status]
 
 
 def refuse_unwritable(page: Path, read: Path | None = None, *, option: str = "--html: ") -> None:
-    """Say before the work that its result could not be written, or would be in place of what is read.
+    """Check an output path before the work starts.
 
     Raises:
-        UsageError: the folder is not there, or it is a folder itself, or the file that is read.
+        UsageError: The path is a folder, its folder does not exist, or it is the input file `read`.
     """
     folder = page.absolute().parent
     if page.is_dir():
@@ -55,49 +55,49 @@ def refuse_unwritable(page: Path, read: Path | None = None, *, option: str = "--
         raise UsageError(f"{option}{page} is the file that is read: write to another")
 
 
-class _Results(Console):
-    """Standard output, where a reader that has gone is an error like others: by itself rich would end the process."""
+class _ResultConsole(Console):
+    """A console that raises `BrokenPipeError`.  By default, rich would exit the process."""
 
     def on_broken_pipe(self) -> None:
         raise BrokenPipeError
 
 
 def result_console() -> Console:
-    """Standard output; never breaks or interprets what it is given."""
-    return _Results(file=sys.stdout, soft_wrap=True, highlight=False, markup=False, emoji=False)
+    """Return a console for standard output that does not wrap lines or interpret markup."""
+    return _ResultConsole(file=sys.stdout, soft_wrap=True, highlight=False, markup=False, emoji=False)
 
 
-class _Aside:
+class _ErrorConsole:
     console: Console | None = None
 
 
-_aside = _Aside()
+_stderr = _ErrorConsole()
 
 
 def tell(line: str) -> None:
     """Write a line to standard error, above the progress display if there is one."""
-    (_aside.console or Console(file=sys.stderr, highlight=False)).print(line, markup=False, soft_wrap=True)
+    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(line, markup=False, soft_wrap=True)
 
 
 def open_aside() -> None:
-    """From now on `tell` writes to what is standard error now, whatever hosts take it for."""
-    _aside.console = Console(file=sys.stderr, highlight=False)
+    """Bind `tell` to the current standard error, before simulated hosts redirect it."""
+    _stderr.console = Console(file=sys.stderr, highlight=False)
 
 
 @contextmanager
 def telling() -> Iterator[None]:
-    """While entered, judging that takes long is told of on standard error."""
+    """Report slow property checks on standard error inside the block."""
     open_aside()
     with listening(Patience(tell)):
         yield
 
 
 def progress_bar(*, quiet: bool) -> Progress:
-    """A progress display on standard error, where somebody is there to see it; tasks have a field `told`.
+    """Return a progress display that is drawn only if standard error is a terminal.  Each task has a status text in the field `told`.
 
-    It writes by its own handle: while a world is driven, `sys.stdout` belongs to the hosts.
+    The display keeps its own stream, because `sys.stdout` is redirected to the hosts during a simulation.
     """
-    console = _aside.console = Console(file=sys.stderr, highlight=False)
+    console = _stderr.console = Console(file=sys.stderr, highlight=False)
     return Progress(
         SpinnerColumn(),
         TextColumn("{task.description}"),
@@ -114,19 +114,19 @@ def progress_bar(*, quiet: bool) -> Progress:
 
 
 class Pulse:
-    """Where no progress display can be drawn, because standard error is no terminal: a plain line every few seconds.
+    """A plain progress line every few seconds, used when standard error is not a terminal.
 
-    Without one a campaign in a pipe or a log of CI is silent for minutes, which looks as if it hung.
+    Without it, a campaign in a pipe or a CI log would be silent for minutes and appear to hang.
     """
 
     def __init__(self, *, quiet: bool, seconds: float = 5.0, clock: Callable[[], float] = time.monotonic) -> None:
         self._stream = None if quiet or sys.stderr.isatty() else sys.stderr
         self._seconds = seconds
         self._clock = clock
-        self._due = clock() + seconds / 2  # the command has been silent while it started
+        self._due = clock() + seconds / 2  # the first line comes early, since start-up was silent
 
     def tell(self, what: str, done: int, total: int, told: str) -> None:
-        """Write `exploring 120/300: told`, if the time has come."""
+        """Write a line such as `exploring 120/300: STATUS` if one is due."""
         now = self._clock()
         if self._stream is None or now < self._due:
             return
@@ -136,9 +136,9 @@ class Pulse:
 
 
 def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool = False) -> None:
-    """Print lines as they are, the verdicts among them in colour.
+    """Print lines without interpreting them, and colour the lines that announce a failure.
 
-    With `fitted`, lines that are too long for a terminal are broken between words, and go on further to the right.
+    With `fitted`, wrap lines that are wider than the terminal and indent their continuations.
     """
     console = console or result_console()
     for line in lines:
@@ -152,12 +152,12 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
 
 
 def print_json(document: object) -> None:
-    """One JSON document on standard output."""
+    """Print one JSON document to standard output."""
     sys.stdout.write(msgspec.json.format(msgspec.json.encode(document, enc_hook=repr), indent=1).decode() + "\n")
 
 
 def as_plain(verdict: Verdict) -> dict[str, object]:
-    """A verdict for JSON."""
+    """Convert a verdict to a dictionary for JSON output."""
     evidence = verdict.evidence
     name, kind = verdict.signature
     plain: dict[str, object] = {"property": name, "kind": kind, "status": verdict.status.value, "reason": verdict.reason}

@@ -1,4 +1,4 @@
-"""`killpoint crashes SCENARIO`: a crash at every boundary of a run, of any scenario, or of a plain script with `main` and `check`."""
+"""`killpoint crashes SCENARIO`: inject a crash at every injection point of a scenario, or of a script with `main` and `check`."""
 
 from __future__ import annotations
 
@@ -53,31 +53,31 @@ LISTED = 20
 """The most reasons that are listed in one line each, after those with a full report."""
 
 SAVE_EVERY = 2.0
-"""Seconds of real time between two savings of what has come out so far."""
+"""Wall-clock seconds between saves of the partial results."""
 
 LOOK_EVERY = 0.2
-"""Seconds between two looks whether somebody has pressed Ctrl-C."""
+"""Seconds between checks for Ctrl-C."""
 
 
 def run(options: Namespace) -> int:
-    """Survey; the exit code says what was found."""
+    """Run the crash sweep, print its result, and return the exit code."""
     refuse_unwritable_folder(options.out)
     if not options.jobs:
-        raise UsageError("--jobs 0 leaves nobody to run anything: give the number of processes, at least 1")
+        raise UsageError("--jobs 0 would start no process: give the number of processes, at least 1")
     options.kinds = _parse_kinds(options.kinds)
-    survey = _Survey(options)
+    sweep = _Sweep(options)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        survey.carry_out(progress, interrupt)
+        sweep.run_crashes(progress, interrupt)
         stopped = bool(interrupt)
         if not stopped:
-            survey.shrink(progress, interrupt)
-    (survey.print_json if options.json else survey.print)(stopped=stopped)
-    if survey.tally.violations:
+            sweep.shrink(progress, interrupt)
+    (sweep.print_json if options.json else sweep.print)(stopped=stopped)
+    if sweep.tally.violations:
         return FAILED
     if stopped:
         return INTERRUPTED
-    return UNKNOWN if survey.gaps() else VALID
+    return UNKNOWN if sweep.gaps() else VALID
 
 
 def _parse_kinds(text: str | None) -> str:
@@ -93,8 +93,8 @@ def _parse_kinds(text: str | None) -> str:
     return ",".join(kind for kind in KINDS if kind in names)
 
 
-class _Survey:
-    """What was asked for, and what has come of it so far."""
+class _Sweep:
+    """The options and the results so far of one crash sweep."""
 
     def __init__(self, options: Namespace) -> None:
         self.options = options
@@ -134,8 +134,8 @@ class _Survey:
 
     # -- running ----------------------------------------------------------------------------------
 
-    def carry_out(self, progress: Progress, interrupt: Interruptible) -> None:
-        """Have the crashes carried out, count what comes of them, and keep the count in a file until all is done."""
+    def run_crashes(self, progress: Progress, interrupt: Interruptible) -> None:
+        """Run the crashes in a worker process and count their outcomes.  Save the counts regularly, for `--resume`."""
         started = saved = time.monotonic()
         task = progress.add_task("crashing", total=None, told="")
         pulse = Pulse(quiet=self.options.json)
@@ -149,25 +149,25 @@ class _Survey:
                         first = message.outcome
                         self.tally.violations.append(Violation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, Told):
-                    for violation in self.tally.add([self._decided(outcome) for outcome in message.outcomes], self._source):
+                    for violation in self.tally.add([self._ensure_verdict(outcome) for outcome in message.outcomes], self._source):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
                     told = f"{counted(sum(found.count for found in self.tally.violations), 'failure')}"
                     progress.update(task, completed=self.tally.next, told=told)
                     pulse.tell("crashing", self.tally.next, self.tally.total, told)
                     if time.monotonic() - saved > SAVE_EVERY:
-                        self._keep()
+                        self._save_progress()
                         saved = time.monotonic()
         finally:
             self.seconds = time.monotonic() - started
             progress.stop_task(task)
         if interrupt:
-            self._keep()
+            self._save_progress()
         else:
             self.path.unlink(missing_ok=True)
 
     def _messages(self, interrupt: Interruptible) -> Iterator[Message]:
-        """What the process that does the work says, until it has ended or somebody has pressed Ctrl-C."""
+        """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
         asked = Asked(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
         try:
@@ -179,13 +179,13 @@ class _Survey:
                             return
                         yield message
         except EOFError:
-            raise AuthorError(f"the process that crashed {options.scenario} has ended by itself; --resume goes on") from None
+            raise AuthorError(f"the worker process for {options.scenario} exited unexpectedly; add --resume to continue") from None
 
-    def _decided(self, outcome: Outcome) -> Outcome:
+    def _ensure_verdict(self, outcome: Outcome) -> Outcome:
         """Return an outcome with a verdict.  A run that ended with an error, or whose host never yielded, is repeated with a watchdog.
 
         Raises:
-            AuthorError: a property failed to judge the run.
+            AuthorError: A property raised while checking the run.
         """
         if not outcome.error:
             return outcome
@@ -205,14 +205,14 @@ class _Survey:
         assert isinstance(message, Told)
         return message
 
-    def _keep(self) -> None:
+    def _save_progress(self) -> None:
         try:
             keep(self.path, self.asked, self.tally)
         except OSError as error:
-            raise UsageError(f"what has come out so far cannot be saved in {self.path}: {error.strerror}") from None
+            raise UsageError(f"the partial results cannot be saved in {self.path}: {error.strerror}") from None
 
     def gaps(self) -> list[str]:
-        """Return a sentence for each reason why a sweep that has ended without a failure is still no pass."""
+        """Return a sentence for each reason why a sweep without failures is still unknown."""
         tally, begun = self.tally, self._begun
         if begun is None or begun.verdict is Status.INVALID:
             return []
@@ -229,7 +229,7 @@ class _Survey:
         if issubclass(self.scenario, Script) and not any(boundary.event == ENDED for boundary in begun.boundaries):
             gaps.append(UNFINISHED)
         if not tally.total:
-            gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host crossed a boundary'}.")
+            gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")
         return gaps
 
     # -- failures ---------------------------------------------------------------------------------
@@ -238,10 +238,10 @@ class _Survey:
         return run_schedule(schedule_with(self._workload, violation.crashes, violation.calls), self.scenario)
 
     def _save_failure(self, violation: Violation, progress: Progress) -> None:
-        """Save the first failure with its reason at once: shrinking comes when all crashes are done."""
+        """Save the first failure for a reason right away.  It is shrunk after all crashes have run."""
         record = self._record(violation)
         if record.failure is None:
-            return  # told by `shrink`
+            return  # `shrink` reports this case
         path = save(record, self.scenario, self.options.out, self.name)
         draft = path.with_name(file_name(self.name, record).replace(".json", UNSHRUNK))
         self._drafts[violation.crashes] = path.replace(draft)
@@ -250,11 +250,11 @@ class _Survey:
             progress.console.print(said, soft_wrap=True, markup=False)
 
     def shrink(self, progress: Progress, interrupt: Interruptible) -> None:
-        """Shrink, save and confirm the first failure with each reason.
+        """Shrink, save and confirm the first failure for each reason.
 
         Raises:
-            AuthorError: a failure does not come again.
-            UsageError: it cannot be saved.
+            AuthorError: A failure cannot be reproduced.
+            UsageError: A schedule cannot be saved.
         """
         for violation in self.tally.detailed():
             record = self._record(violation)
@@ -284,8 +284,8 @@ class _Survey:
         """Save a failure that this process cannot repeat, if a new process can."""
         repeated = self._run_afresh(0, violation.crashes, violation.calls)
         if not repeated.schedule:
-            again = "`killpoint determinism` says where runs differ"
-            raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), and does not in a second run: {again}")
+            again = "use `killpoint determinism` to find where runs differ"
+            raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), but passed when rerun: {again}")
         path = self.options.out / f"{self.name}-{repeated.outcomes[0].digest[:8]}.json"
         try:
             write_whole(path, [repeated.schedule.encode()])
@@ -295,10 +295,10 @@ class _Survey:
             draft.unlink(missing_ok=True)
         self._unshrunk[violation.crashes] = path
 
-    # -- telling ----------------------------------------------------------------------------------
+    # -- output -----------------------------------------------------------------------------------
 
     def _command(self) -> str:
-        """What goes on where this stopped."""
+        """Return the command that resumes this sweep."""
         options = self.options
         words = ["killpoint", "crashes", options.scenario, "--operations", str(options.operations), "--seed", str(options.seed)]
         words += ["--mutant", options.mutant] if options.mutant else []
@@ -312,14 +312,14 @@ class _Survey:
         return shlex.join([*words, "--resume"])
 
     def print(self, *, stopped: bool) -> None:
-        """The table, then what failed, the most important last."""
+        """Print the table, then the failures, with the most important information last."""
         tally = self.tally
         crossed, skipped = sum(row.crossed for row in tally.rows), sum(row.skipped for row in tally.rows)
         calls = f"{counted(len(self._workload.actions), 'operation')}, " if self._workload.actions else ""
         lines = [*crash_table(tally.rows), ""]
         lines.append(
-            f"{self.name}: {calls}{crossed:,} boundaries, {tally.crashes:,} crashes "
-            f"in {self.seconds:.1f} s; {skipped:,} skipped, which are like earlier ones."
+            f"{self.name}: {calls}{crossed:,} injection points, {tally.crashes:,} crashes "
+            f"in {self.seconds:.1f} s; {skipped:,} skipped as duplicates."
         )
         if any(not violation.crashes for violation in tally.violations):
             lines.append("It fails without any crash, so none was tried.")
@@ -362,13 +362,13 @@ class _Survey:
     def _coverage_line(self) -> str:
         line = coverage_text(self.coverage, self.options.states)
         if self.options.together:
-            line += "  This counts the disk of the host at the boundary."
+            line += "  This counts the disk of the host at the injection point."
         if self.options.again:
             line += "  Second crashes have the same limit, and are not counted here."
         return f"{line}  This is the plan, before --most." if self.tally.left_out else line
 
     def print_json(self, *, stopped: bool) -> None:
-        """The same for programs, with hosts apart."""
+        """Print the result as JSON, with a separate row for each host."""
         tally = self.tally
         failures = []
         for violation in tally.violations:
@@ -406,7 +406,7 @@ def _spawned(target: Callable[..., None], *arguments: object) -> Iterator[Connec
     context = get_context("spawn")
     reader, writer = context.Pipe(duplex=False)
     process = context.Process(target=target, args=(writer, *arguments), daemon=True)
-    with _uninterrupted():
+    with _ignore_sigint():
         process.start()
     writer.close()
     try:
@@ -431,8 +431,8 @@ def _receive(reader: Connection) -> Message:
 
 
 @contextmanager
-def _uninterrupted() -> Iterator[None]:
-    """A process that is started meanwhile ignores Ctrl-C, which goes to all of a terminal, and is for the one that asked."""
+def _ignore_sigint() -> Iterator[None]:
+    """Ignore SIGINT inside the block, so that child processes started there leave Ctrl-C to this process."""
     before = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         yield

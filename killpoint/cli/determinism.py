@@ -1,4 +1,4 @@
-"""`killpoint determinism SCENARIO`: the same schedules in two unlike processes must give the same runs."""
+"""`killpoint determinism SCENARIO`: check that two differently configured processes produce identical runs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
-    """Compare; 0 if every digest was the same in both processes."""
+    """Compare the runs.  Return 0 if every digest is the same in both processes."""
     if options.seeds < 1:
         raise UsageError("--seeds 0 leaves nothing to compare")
     if options.python is not None and not options.python.is_file():

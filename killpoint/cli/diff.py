@@ -1,4 +1,4 @@
-"""`killpoint diff A B`: where two runs first differ, and what follows."""
+"""`killpoint diff A B`: show where two runs first differ, and the differences that follow."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`killpoint drill SCENARIO [DRILL ...]`: planned failures, simulated or on real processes, each with a verdict and a report."""
+"""`killpoint drill SCENARIO [DRILL ...]`: run planned failures, simulated or on real processes, and report on each."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
-    """Drill; the exit code says what the drills say."""
+    """Run the drills and return the exit code for their worst verdict."""
     try:
         return _Drills(options).run()
     except DrillError as error:
@@ -48,7 +48,7 @@ def run(options: Namespace) -> int:
 
 
 class _Drills:
-    """What was asked for, and what has come of it so far."""
+    """The options and the results so far of one `killpoint drill` command."""
 
     def __init__(self, options: Namespace) -> None:
         self.options = options
@@ -57,24 +57,24 @@ class _Drills:
         self.saved: Schedule | None = None
         path = Path(options.scenario)
         if path.suffix == ".json":
-            self.scenario = self._of_file(path)
+            self.scenario = self._load_schedule(path)
         else:
             self.scenario = sound_scenario(options.scenario, options.mutant)
         self.drills = chosen(self.scenario.mutant(self.mutant), options.drills)
         if self.saved is not None and len(options.drills) != 1:
-            raise UsageError(f"{path} is the schedule of one drill: name it behind the file, for example {self.drills[0].name}")
+            raise UsageError(f"{path} is the schedule of one drill: add the drill's name, for example {self.drills[0].name}")
         if options.documents == 0:
             raise UsageError("--documents 0 leaves nothing to drill: give the number of requests, at least 1")
-        self.scenario.sized(options.nodes)  # a size that it cannot have is refused now, and not once for each drill
+        self.scenario.sized(options.nodes)  # reject an unsupported size once, not in each drill
         self.interrupt = Interruptible()
         self.ended: list[Ended] = []
         self.begun: dict[str, datetime] = {}
 
-    def _of_file(self, path: Path) -> type[Scenario]:
-        """The scenario of a saved schedule, which is then run as it is."""
+    def _load_schedule(self, path: Path) -> type[Scenario]:
+        """Load a saved schedule, to be run unchanged, and return its scenario."""
         options = self.options
         if (options.seed, options.documents, options.nodes, options.mutant) != (None, None, None, None):
-            raise UsageError("--seed, --documents, --nodes and --mutant plan a schedule, and this file is one: leave them out")
+            raise UsageError("--seed, --documents, --nodes and --mutant cannot be used with a schedule file: leave them out")
         head = codec.header(path)
         self.reference = reference_from(head.scenario, path)
         self.mutant = head.mutant
@@ -83,12 +83,12 @@ class _Drills:
         return found
 
     def run(self) -> int:
-        """Everything, from the first drill to the exit code."""
+        """Run or list the drills, print the results, and return the exit code."""
         options = self.options
         if options.list:
             return self._list()
         if options.report is not None:
-            _writable(options.report)
+            _prepare_folder(options.report)
         if options.real is not None:
             self._refuse_used_folders()
         with self.interrupt, progress_bar(quiet=options.json) as progress:
@@ -96,18 +96,18 @@ class _Drills:
                 self.drills,
                 self.scenario,
                 self._plan,
-                _Running(self, progress),
+                _DrillRunner(self, progress),
                 command=self.command,
                 real=options.real is not None,
                 stop=self.interrupt,
             )
             for ended in steps:
-                self.ended.append(self._kept(self._add_date(ended)))
+                self.ended.append(self._write_reports(self._add_date(ended)))
         if len(self.drills) == 1 and self.ended and self.ended[0].error is not None and is_bad_input(self.ended[0].error):
-            raise self.ended[0].error  # as any other command's
+            raise self.ended[0].error  # report bad input as every other command does
         if options.report is not None and len(self.ended) > 1:
             self._write_summary(options.report)
-        self._tell()
+        self._print_results()
         return self._code()
 
     def _list(self) -> int:
@@ -136,29 +136,29 @@ class _Drills:
         )
 
     def _refuse_used_folders(self) -> None:
-        """Before the first drill, not before the third."""
+        """Check the folders of all drills before the first one starts."""
         for drill in self.drills:
             folder = self.options.real / _file_name(drill.name)
             if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
                 raise FolderError(f"there is something in {folder} already: a real run needs a folder of its own")
 
     def command(self, drill: Drill) -> str:
-        """What to paste to have the same drill again."""
+        """Return the command that repeats a drill."""
         options = self.options
         words = ["killpoint", "drill", options.scenario, drill.name]
         for name in ("documents", "nodes", "seed", "mutant"):
             value = getattr(options, name)
             words += [f"--{name}", str(value)] if value is not None else []
-        words += ["--real", str(_unused(options.real))] if options.real is not None else []
+        words += ["--real", str(_next_folder(options.real))] if options.real is not None else []
         return shlex.join(words)
 
-    # -- telling ----------------------------------------------------------------------------------
+    # -- output -----------------------------------------------------------------------------------
 
     def _add_date(self, ended: Ended) -> Ended:
         return ended if ended.report is None else msgspec.structs.replace(ended, report=ended.report.dated(self.begun[ended.drill.name]))
 
-    def _kept(self, ended: Ended) -> Ended:
-        """Write the report of a drill at once, so that an interrupted command leaves those of its first drills."""
+    def _write_reports(self, ended: Ended) -> Ended:
+        """Write a drill's report files right away, so that they survive if a later drill is interrupted."""
         folder: Path | None = self.options.report
         if folder is None or ended.report is None or ended.schedule is None:
             return ended
@@ -182,7 +182,7 @@ class _Drills:
         words = self.command(self.drills[0]).replace(f" {shlex.quote(self.drills[0].name)}", "", 1)
         write_whole(folder / "summary.md", [summary_markdown(self.reference, self._rows(), pages, words).encode()])
 
-    def _tell(self) -> None:
+    def _print_results(self) -> None:
         options = self.options
         if options.json:
             documents = [_document(one) for one in self.ended]
@@ -210,8 +210,8 @@ class _Drills:
         return code_of(Status.UNKNOWN if Status.UNKNOWN in statuses else Status.VALID)
 
 
-class _Running:
-    """Runs the schedules of drills, and shows how far each is."""
+class _DrillRunner:
+    """A callable that runs the schedule of a drill and shows its progress."""
 
     def __init__(self, drills: _Drills, progress: Progress) -> None:
         self._drills = drills
@@ -223,7 +223,7 @@ class _Running:
         scenario, folder = staged(drill, self._drills.scenario), self._drills.options.real
         length = schedule.actions[-1].at + 1.0 + (scenario.calm if folder is not None else 0.0)
         task = self._progress.add_task(f"{drill.name}, s", total=length, told="")
-        told = self._told(task, drill.name, length)
+        told = self._progress_callback(task, drill.name, length)
         try:
             if folder is None:
                 return simulated(schedule, scenario, each=lambda seconds: told(seconds, ""), stop=self._drills.interrupt)
@@ -243,7 +243,7 @@ class _Running:
         finally:
             self._progress.remove_task(task)
 
-    def _told(self, task: object, name: str, length: float) -> Callable[[float, str], None]:
+    def _progress_callback(self, task: object, name: str, length: float) -> Callable[[float, str], None]:
         def each(seconds: float, what: str) -> None:
             done = min(seconds, length)
             self._progress.update(task, completed=done, **({"told": what} if what else {}))  # type: ignore[arg-type]  # rich's TaskID
@@ -253,7 +253,7 @@ class _Running:
 
 
 def _document(ended: Ended) -> dict[str, object]:
-    """A drill for JSON, without what only pictures need."""
+    """Convert a drill's result to a dictionary for JSON, without the data that only diagrams use."""
     found: dict[str, object] = {"drill": ended.drill.name, "verdict": "crashed", "reason": ended.reason}
     if ended.report is None:
         return {**found, "bad_input": ended.error is not None and is_bad_input(ended.error)}
@@ -269,8 +269,8 @@ def _file_name(name: str) -> str:
     return re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip(".-")[:80] or "drill"
 
 
-def _unused(folder: Path) -> Path:
-    """A folder for the next run: a real one leaves its files where it was."""
+def _next_folder(folder: Path) -> Path:
+    """Return an unused folder name for the next real run, since each run leaves its files behind."""
     stem = re.sub(r"-\d+$", "", folder.name)
     number = 2
     while (found := folder.with_name(f"{stem}-{number}")).exists():
@@ -278,11 +278,11 @@ def _unused(folder: Path) -> Path:
     return found
 
 
-def _writable(folder: Path) -> None:
-    """Say before the drills that their reports could not be written.
+def _prepare_folder(folder: Path) -> None:
+    """Create the report folder and check that it is writable, before any drill runs.
 
     Raises:
-        UsageError: the folder cannot be made or written to.
+        UsageError: The folder cannot be created or written to.
     """
     try:
         folder.mkdir(parents=True, exist_ok=True)

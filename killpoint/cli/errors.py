@@ -23,10 +23,10 @@ _ERRORS = {
     "sim.platform": ("UnsupportedPlatformError",),
     "sim.scenario": ("ScenarioError",),
 }
-"""By module.  A module that is not loaded cannot have raised its error, and on Windows some cannot be loaded."""
+"""The error classes, by module.  Only loaded modules are consulted: others cannot have raised, and some do not import on Windows."""
 
 
 def is_bad_input(error: Exception) -> bool:
-    """Return True if the error is a sentence about the user's input or platform."""
+    """Return True if the error describes a problem with the user's input or platform."""
     modules = {name: sys.modules.get(f"killpoint.{name}") for name in _ERRORS}
     return any(isinstance(error, getattr(modules[name], kind, ())) for name, kinds in _ERRORS.items() for kind in kinds)

@@ -1,7 +1,7 @@
-"""`killpoint explore SCENARIO`: schedule after schedule, until one fails, enough have passed, or somebody presses Ctrl-C.
+"""`killpoint explore SCENARIO`: run schedules until one fails, the limit is reached, or the user presses Ctrl-C.
 
-Enough is a number of schedules, `--examples`, or a minute.  Who gives neither that nor `--start` wants to know whether the system works, so
-what has failed before is tried first; who gives either wants those schedules and nothing else.
+The limit is `--examples` schedules, or one minute by default.  Without `--examples` and `--start`, saved failures are rerun first.  With
+either option, only the requested schedules run.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from ..properties._support.interruption import watching
 from ..properties.verdict import Status
 from ..report.formatting import counted
 from ..report.stats import Tally, as_json
-from ..report.summary import summary_table
+from ..report.summary import short_summary, summary_table
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.user_errors import AuthorError
@@ -45,17 +45,17 @@ from .workers import tallies_of
 __all__ = ["refuse_unwritable_folder", "run"]
 
 MINUTE = 60.0
-"""Seconds of real time for which schedules are run if nobody says how many."""
+"""The default length of a campaign, in wall-clock seconds."""
 
 SPAWNING = 5.0
-"""Seconds that processes may take to begin, and to run one schedule if the minute is over by then."""
+"""Extra seconds that worker processes get to start and to run one schedule after the minute is over."""
 
 ENDLESS = 2**62
-"""More schedules than anybody has time for."""
+"""The schedule limit of a campaign that is limited only by time."""
 
 
 class _Campaign:
-    """One campaign and what is known of it so far."""
+    """The state of one `killpoint explore` campaign."""
 
     def __init__(self, options: Namespace, scenario: type[Scenario], progress: Progress) -> None:
         self.options = options
@@ -64,9 +64,9 @@ class _Campaign:
         self.tally.scenario = options.scenario
         self.next: int = options.start
         self.novelty = Novelty()
-        self.mended = 0
+        self.fixed = 0
         self.stale: list[str] = []
-        """How many schedules that had failed before passed this time."""
+        """A message for each saved schedule that passes but no longer tests its failure."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
         self._progress = progress
         self._pulse = Pulse(quiet=options.json)
@@ -80,13 +80,13 @@ class _Campaign:
         )
 
     def search(self, interrupt: Interruptible) -> Record | None:
-        """Run schedules; the first failing record, or None.
+        """Run schedules and return the first failing record, or None.
 
         Raises:
-            AuthorError: a property or a fault failed; says in which schedule, and how to run it again.
+            AuthorError: A property or a fault raised.  The message names the schedule and the command that reruns it.
         """
         options = self.options
-        owed = self.next  # one at least, however long the census took
+        owed = self.next  # always run this schedule, however long calibration took
 
         def stop() -> bool:
             return interrupt() or (self._timed and self.next != owed and time.monotonic() - self._started >= MINUTE)
@@ -95,24 +95,24 @@ class _Campaign:
             return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
 
         def late() -> bool:
-            """For processes that say what they have when they are stopped: so nobody needs to wait much longer for the first schedule."""
+            """Like `stop`, but stop waiting for the first schedule.  This suits workers that report partial results when stopped."""
             return stop() or (self._timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
-        asked, watching.stop = watching.stop, over  # what is being judged then is left undecided
+        asked, watching.stop = watching.stop, over  # a check that is still running then ends as unknown
         try:
             if options.jobs > 1 or options.dask:
                 campaign = campaign_of(options)
-                options.heartbeat.begin("")  # what the processes are at is told
-                self._found = Counter()  # where their time goes, not that of this one, which waits
+                options.heartbeat.begin("")  # the pool reports its own progress
+                self._found = Counter()  # profile the workers, since this process only waits
                 with pool_for(options, campaign) as pool:
                     self._size = pool.size
                     ending = stop if pool.end is None else late
                     if not self._merge_all(tallies_of(pool, campaign, options.start, self.examples, ending, self._found)):
                         return None
-                owed = self.next  # they have ended before their time, so this one failed; it is run again here, however late it is
+                owed = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
             if self.next < self.examples:
-                options.heartbeat.begin("looking for places where faults can strike")
-                crossings(self.scenario, lambda: interrupt.requested)  # which takes several runs
+                options.heartbeat.begin("looking for injection points")
+                crossings(self.scenario, lambda: interrupt.requested)  # calibration takes several runs
                 options.heartbeat.begin(f"schedule {self.next}")
             return search(
                 self.scenario,
@@ -136,16 +136,17 @@ class _Campaign:
             self._progress.stop_task(self._task)
 
     def _count(self, number: int, record: Record) -> None:
-        if watching.stopped and self.tally.schedules and record.failure is None:  # it is the next one for whoever goes on
+        # its check was cut short, so a resumed campaign starts with it
+        if watching.stopped and self.tally.schedules and record.failure is None:
             return
         alone = Tally()
         alone.add(record)
         self.novelty.add(alone)
         self.tally.add(record)
-        self._tell(number, sum(strike.struck for strike in record.strikes))
+        self._report_progress(number, sum(strike.struck for strike in record.strikes))
 
     def _merge_all(self, tallies: Generator[tuple[int, Tally], None, bool]) -> bool:
-        """Add what other processes count; whether the next schedule has to be run again here."""
+        """Merge the workers' tallies.  Return True if the next schedule must be rerun in this process."""
         while True:
             try:
                 self._merge(*next(tallies))
@@ -155,16 +156,16 @@ class _Campaign:
     def _merge(self, number: int, tally: Tally) -> None:
         self.novelty.add(tally)
         self.tally.merge(tally)
-        self._tell(number, sum(sum(phases.values()) for phases in tally.struck.values()))
+        self._report_progress(number, sum(sum(phases.values()) for phases in tally.struck.values()))
 
-    def _tell(self, number: int, struck: int) -> None:
+    def _report_progress(self, number: int, struck: int) -> None:
         self.next = number + 1
         if self._size == 1:
             self.options.heartbeat.begin(f"schedule {self.next}")
         self._struck += struck
         passed = max(time.monotonic() - self._started, 1e-9)
         speed = self.tally.schedules / passed
-        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed:.1f} schedules/s, {counted(self._struck, 'fault')} struck"
+        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed:.1f} schedules/s, {counted(self._struck, 'fault')} injected"
         if self._timed:
             told = f"{counted(self.tally.schedules, 'schedule')}, {told}"
             self._progress.update(self._task, completed=min(passed, MINUTE), told=told)
@@ -175,32 +176,32 @@ class _Campaign:
 
     @property
     def status(self) -> Status:
-        """The verdict of the campaign.  It is not valid if faults could reach only a part of a plain script."""
+        """The verdict of the campaign.  It is unknown if faults could reach only a part of a plain script."""
         return Status.UNKNOWN if self.tally.status is Status.VALID and is_unfinished(self.scenario) else self.tally.status
 
     def slowness(self) -> str:
-        """How many schedules a second there were, and why no more, if there were few."""
+        """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
         return why_slow(self.tally.schedules, self.tally.wall_seconds * self._size, self._found)
 
     def known(self, interrupt: Interruptible) -> Saved | None:
-        """Run what has failed before; the first that fails still, or None."""
+        """Rerun the saved failures.  Return the first one that still fails, or None."""
         options = self.options
-        options.heartbeat.begin(f"running what had failed before and is in {options.out}")
+        options.heartbeat.begin(f"rerunning the failures saved in {options.out}")
         for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
             if saved.record.failure is not None:
                 return saved
             if saved.stale is None:
-                self.mended += 1
+                self.fixed += 1
             else:
                 self.stale.append(f"{saved.path}: {saved.stale}")
         return None
 
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:
-        """Shrink a failure, save it, confirm it.
+        """Shrink a failure, save it, and confirm it in a fresh process.
 
         Raises:
-            AuthorError: a property or a fault failed in one of the runs.
-            UsageError: it cannot be saved.
+            AuthorError: A property or a fault raised in one of the runs.
+            UsageError: The schedule cannot be saved.
         """
         shrinker = followed(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
@@ -209,7 +210,7 @@ class _Campaign:
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
-            raise AuthorError(f"{error}.  This was in a run of shrinking {self._schedule(self.next - 1)}") from error
+            raise AuthorError(f"{error}.  Raised while shrinking {self._schedule(self.next - 1)}") from error
 
     def _saved(self, path: Path) -> None:
         if not self.options.json:
@@ -219,7 +220,7 @@ class _Campaign:
         return f"schedule {number} of seed {self.options.seed}; to run it again: {self.command(number + 1, start=number)}"
 
     def command(self, examples: int | None, *, start: int | None = None) -> str:
-        """What to paste to take up the campaign where it stopped, or at `start`, up to that many examples, or for a minute."""
+        """Return the command that resumes the campaign, or continues it from `start`.  If `examples` is None, it runs for a minute."""
         options = self.options
         words = ["killpoint", "explore", options.scenario, "--seed", str(options.seed)]
         words += ["--examples", str(examples)] if examples is not None else []
@@ -230,12 +231,13 @@ class _Campaign:
         words += ["--persistence", options.persistence] if options.persistence else []
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--dask", options.dask] if options.dask else []
+        words += ["--verbose"] if options.verbose else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
         return shlex.join([*words, "--start", str(self.next if start is None else start)])
 
 
 def run(options: Namespace) -> int:
-    """Explore; the exit code says what was found."""
+    """Run the campaign, print its result, and return the exit code."""
     if options.examples == 0:
         raise UsageError("--examples 0 leaves nothing to run: give the number of schedules, at least 1")
     if options.examples is not None and options.start >= options.examples:
@@ -267,14 +269,14 @@ def run(options: Namespace) -> int:
 
 
 def refuse_unwritable_folder(folder: Path) -> None:
-    """Finding out after an hour that the finding cannot be saved would be a pity.
+    """Check that `folder` is writable now, so that a long search does not end with a failure that cannot be saved.
 
     Raises:
-        UsageError: nothing can be written there.
+        UsageError: The folder cannot be written to.
     """
     nearest = next(parent for parent in (folder, *folder.absolute().parents) if parent.exists())
     try:
-        # Permissions alone do not tell: the file system may be read-only, or none that holds files.
+        # Permissions are not enough: the file system may be read-only, or a virtual one such as /proc.
         with tempfile.TemporaryDirectory(prefix=".killpoint-", dir=nearest):
             pass
     except OSError as error:
@@ -288,9 +290,12 @@ def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: boo
     if isinstance(finding, Saved):
         show([*finding.lines(), f"Go on:    {campaign.command(300)}, or delete {finding.path}"], console)
         return
-    if campaign.mended:
-        show([f"{counted(campaign.mended, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
-    console.print(summary_table(campaign.tally), soft_wrap=False)
+    if campaign.fixed:
+        show([f"{counted(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
+    if options.verbose:
+        console.print(summary_table(campaign.tally), soft_wrap=False)
+    else:
+        console.print(short_summary(campaign.tally))
     if finding is not None:
         show(["", *finding.lines()], console)
         return

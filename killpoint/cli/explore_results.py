@@ -1,6 +1,6 @@
-"""`killpoint explore SCENARIO --results FILE`: run every schedule, whatever fails, and keep what was counted in a file.
+"""`killpoint explore SCENARIO --results FILE`: continue after failures, and store the counts in a database.
 
-A campaign of this kind goes on where it was interrupted, and several may fill one file, with seeds of their own.
+Such a campaign resumes where it was interrupted.  Campaigns with different seeds can share one file.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ __all__ = ["campaign_of", "gather", "pool_for"]
 
 
 def campaign_of(options: Namespace) -> Campaign:
-    """What other processes need to know of this command."""
+    """Return the options that worker processes need."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
     return Campaign(options.scenario, options.seed, *chosen)
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:
-    """Where a campaign's batches are run: `--dask`, or `--jobs` processes of this machine."""
+    """Return the pool that runs the batches: the `--dask` cluster, or `--jobs` local processes."""
     return cluster(options.dask, campaign) if options.dask else processes(options.jobs)
 
 
 def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
-    """Run what the file lacks, up to `--examples`, or for `limit` seconds; the exit code says what is in the file then."""
+    """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
     campaign = campaign_of(options)
     interrupt = Interruptible()
     began = time.monotonic()
@@ -58,9 +58,9 @@ def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
             found: Counter[str] = Counter()
             for start, batch in batches(pool, campaign, missing, stop, in_order=False):
                 if not isinstance(batch, Batch):
-                    raise UsageError(f"the batch of schedules from {start} on was not run: {batch}; the same command goes on")
+                    raise UsageError(f"the batch of schedules from {start} on was not run: {batch}; run the same command again to resume")
                 if batch.stopped:
-                    batch.tallies.pop()  # which the next command judges to its end
+                    batch.tallies.pop()  # its check was cut short, so the next command reruns it
                     if not batch.tallies:
                         continue
                 results.add(options.seed, batch)
@@ -77,7 +77,7 @@ def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
         if slowness and not options.json:
             show(["", slowness])
         if interrupt and not options.json:
-            show(["", "Interrupted.  The same command goes on."])
+            show(["", "Interrupted.  Run the same command again to resume."])
         status = report.tally.status
     if status is Status.INVALID:
         return FAILED

@@ -1,4 +1,4 @@
-"""`killpoint faults [KIND]`: the kinds of fault, what each models, and its parameters."""
+"""`killpoint faults [KIND]`: list the fault kinds, or describe one with its parameters."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
-    """List all kinds, or tell of one."""
+    """List all fault kinds, or describe one."""
     kinds = {name: kind for name, kind in sorted(Fault.registry.items()) if kind.__module__.startswith(faults.__package__ or "")}
     if options.kind is not None:
         if options.kind not in kinds:
@@ -31,18 +31,18 @@ def run(options: Namespace) -> int:
     elif options.kind is None:
         show([f"{name:<16} {about(kind)}" for name, kind in kinds.items()])
     else:
-        show([line for name, kind in kinds.items() for line in _told(name, kind)])
+        show([line for name, kind in kinds.items() for line in _describe(name, kind)])
     return VALID
 
 
-def _told(name: str, kind: type[Fault]) -> list[str]:
+def _describe(name: str, kind: type[Fault]) -> list[str]:
     lines = [name, "", *(f"    {line}".rstrip() for line in inspect.cleandoc(kind.__doc__ or "").splitlines()), ""]
     lines += [f"    {field:<18} {default}" for field, default in _parameters(kind).items()]
     return lines
 
 
 def _parameters(kind: type[Fault]) -> dict[str, str]:
-    """Its fields, and their defaults in words."""
+    """Map each field of a fault to `required` or to its default."""
     return {
         field.name: "required" if field.default is msgspec.NODEFAULT else f"default {field.default!r}"
         for field in sorted(msgspec.structs.fields(kind), key=lambda field: field.name == "duration")

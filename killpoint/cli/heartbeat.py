@@ -1,4 +1,4 @@
-"""What a command is at, told when it has said nothing for some seconds: which run, and what is being executed in it."""
+"""Report the current step and the executing code when a command has been silent for several seconds."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from .console import open_aside, tell
 __all__ = ["Heartbeat", "judging_limit", "patient"]
 
 SILENCE = 5.0
-"""Seconds after which one thing that goes on is told, and again each time after twice as many."""
+"""Seconds before a long step is first reported.  Later reports come at twice this interval."""
 
 
 class Heartbeat:
-    """Tells what goes on when that takes long, unless it `tells` of itself."""
+    """A reporter of long steps.  It calls `tell` with a line, unless `tells()` says that progress is already being reported."""
 
     def __init__(
         self,
@@ -36,7 +36,7 @@ class Heartbeat:
         self._since = self._due = 0.0
 
     def begin(self, what: str) -> None:
-        """What goes on from now on, such as `schedule 3`; empty for what tells of itself."""
+        """Start a step with a name such as `schedule 3`.  An empty name turns the reports off."""
         self._what = what
         self._since = self._clock()
         self._due = self._since + SILENCE
@@ -50,18 +50,18 @@ class Heartbeat:
 
 
 def judging_limit(options: Namespace) -> float:
-    """Seconds that this command gives one property to judge one run, unless the environment sets another limit."""
+    """Return the default time limit in seconds for checking one property on one run."""
     return BRIEF if options.command == "explore" and options.examples is None else LONGEST
 
 
 @contextmanager
 def patient(judging: float = LONGEST) -> Iterator[Heartbeat]:
-    """While entered, nothing takes long without a word on standard error, and judging one run by one property ends in time.
+    """Report long steps on standard error, and limit the time of each property check, inside the block.
 
-    That is after `judging` seconds, unless the environment sets another limit.
+    The limit is `judging` seconds, unless the environment sets another.
 
     Raises:
-        UsageError: the limit in the environment is no number of seconds.
+        UsageError: The limit in the environment is not a number of seconds.
     """
     open_aside()
     try:

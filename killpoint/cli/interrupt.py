@@ -1,7 +1,7 @@
-"""Ctrl-C that keeps what was found: the first asks to stop after the run in progress, the second aborts.  SIGTERM is treated alike.
+"""Handle Ctrl-C and SIGTERM without losing results.  The first signal stops after the current run, and the second aborts.
 
-A run in progress must not be torn apart by an exception at a random bytecode: it drives trio programs, and their clean-up code
-would run where no schedule says so.  So the handler only sets a flag, which campaigns and shrinking look at between runs.
+An exception at an arbitrary bytecode would run the clean-up code of the hosts' trio programs at a point that no schedule describes.  The
+handler therefore only sets a flag, which campaigns and the shrinker check between runs.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from .arguments import INTERRUPTED
 __all__ = ["Interruptible"]
 
 SHOW_CURSOR = "\x1b[?25h"
-"""A progress display hides it."""
+"""The escape code that restores the cursor, which the progress display hides."""
 
 
 class Interruptible:
-    """While entered, `requested` says whether somebody pressed Ctrl-C or sent SIGTERM; afterwards signals are handled as before.
+    """A context manager that sets `requested` on Ctrl-C or SIGTERM, and restores the previous handlers on exit.
 
-    Judging a run that takes longer than a second ends then, too.
+    A request also stops a property check that has run for more than a second.
     """
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Interruptible:
         return self.requested
 
     def __call__(self) -> bool:
-        """Whether to stop, in the form that a campaign asks for it."""
+        """Return `requested`, so that the object can be passed as a `stop` callback."""
         return self.requested
 
     def __enter__(self) -> Self:
@@ -49,11 +49,11 @@ class Interruptible:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         watching.stop = self._stop
         for number, before in self._before.items():
-            signal.signal(number, before)  # type: ignore[arg-type]  # what signal.signal gave us
+            signal.signal(number, before)  # type: ignore[arg-type]  # returned by signal.signal
 
     def _interrupted(self, _number: int, _frame: FrameType | None) -> None:
         if self.requested:
-            # Not by an exception either, which the program of some host would get, and the run would count as its crash.
+            # Exit without raising.  A host's program would receive the exception, and the run would count as its crash.
             sys.stderr.write(f"{SHOW_CURSOR if sys.stderr.isatty() else ''}aborted\n")
             sys.stderr.flush()
             os._exit(INTERRUPTED)

@@ -1,4 +1,4 @@
-"""`killpoint mutants [SCENARIO]`: the planted bugs, their stories, and the shortest schedules known to expose them."""
+"""`killpoint mutants [SCENARIO]`: list the planted bugs and the shortest schedules known to expose them."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def _mutants(scenario: type[Scenario]) -> dict[str, type[Scenario]]:
 
 
 def _trigger(kind: type[Scenario]) -> str:
-    """What the docstring says of the minimal trigger."""
+    """Return the "Minimal trigger" paragraph of a mutant's docstring, or else its number of actions."""
     told = re.search(r"Minimal trigger:\s*(.*?)(?:\n\s*\n|\Z)", kind.__doc__ or "", re.DOTALL)
     return " ".join(told[1].split()).rstrip(".") if told is not None else f"{kind.minimal} actions"
 

@@ -1,4 +1,4 @@
-"""`killpoint replay FILE`: the identical run again, told line by line, drawn as a page, as JSON, or under a debugger."""
+"""`killpoint replay FILE`: rerun a saved schedule, and show it as lines, a page or JSON, or stop in a debugger."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from .console import as_plain, code_of, print_json, refuse_unwritable, show
 
 __all__ = ["asks_for_variant", "load_variant", "run"]
 
-_OF_CLIENTS = ("invoke", "complete")
-_OF_THE_WORLD = ("strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "calm")
-_OF_HOSTS = ("observe", "log", "crash", "exit")
-_TOLD = (*_OF_CLIENTS, *_OF_THE_WORLD, *_OF_HOSTS)
-"""Kinds of events that are told unless all are asked for: what a person would want to be told first."""
+_CLIENT_KINDS = ("invoke", "complete")
+_FAULT_KINDS = ("strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "calm")
+_HOST_KINDS = ("observe", "log", "crash", "exit")
+_DEFAULT_KINDS = (*_CLIENT_KINDS, *_FAULT_KINDS, *_HOST_KINDS)
+"""The event kinds that are listed without `--all`."""
 
 
 def run(options: Namespace) -> int:
-    """Replay; the exit code says what the properties say."""
+    """Replay the schedule and return the exit code for its verdict."""
     until, break_at = _time(options.until, "--until"), _time(options.break_at, "--break-at")
     debugs = options.pdb or break_at is not None
     if options.host is not None and not debugs:
@@ -75,7 +75,7 @@ def load_variant(path: Path, options: Namespace) -> Run:
     varied = asks_for_variant(options) and options.mutant != schedule.mutant
     if varied:
         schedule = schedule.replace(mutant=options.mutant)
-    if getattr(options, "save", None) is not None:  # the copy may lie where the file's own reference finds nothing
+    if getattr(options, "save", None) is not None:  # the original reference may not resolve from the copy's folder
         schedule = schedule.replace(scenario=reference_from(schedule.scenario, path))
     return Run(simulate(schedule, scenario, trace=True), scenario, None if varied else filed)
 
@@ -113,16 +113,16 @@ def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
 
 
 def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
-    """Timeline, states if a moment was asked for, verdicts, schedule, comparison; the most important last."""
+    """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
     record = replayed.record
     until = None if asked is None else end_of(asked)
-    lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _TOLD)
+    lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _DEFAULT_KINDS)
     if asked is not None and until is not None:
         states = state_lines(states_at(replayed.trace, record.hosts, until))
         lines += ["", f"At {instant(asked)}:", *(f"    {line}" for line in states)]
     lines += ["", f"Schedule ({conditions_text(record)}):"]
     lines += [*run_lines(record), ""]
-    # By name, since a property may be given twice: NoCrash is there without being given.
+    # Deduplicate by name: a property may be listed twice, and NoCrash is always added.
     held = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.VALID}
     lines += [f"Holds: {', '.join(held)}."] if held else []
     unknown = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN}
@@ -130,14 +130,14 @@ def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: boo
         for verdict in unknown.values():
             lines += verdict_lines(verdict, record.history)
     elif unknown:
-        # The first violation stops a run; what the others would have said is no news then.
+        # The first violation stops a run, so the other properties' reasons add nothing.
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
     lines += [*failing_lines(record), *crash_report_lines(explain_crashes(record, replayed.scenario))]
     return [*lines, _comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
 def _comparison(replayed: Run, *, variant: bool) -> str:
-    """Same failure, different failure, passes now; and what has changed since it was saved."""
+    """Return a line that compares the replay with the saved run, and lists what has changed since it was saved."""
     words = replayed.comparison.capitalize()
     if variant:
         words += f" with the mutant {replayed.schedule.mutant}" if replayed.schedule.mutant else " without a mutant"

@@ -1,4 +1,4 @@
-"""`killpoint run SCENARIO`: one schedule, simulated or on real processes of this machine."""
+"""`killpoint run SCENARIO`: run one schedule, simulated or on local processes."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ HISTORY = "history.jsonl"
 
 
 def run(options: Namespace) -> int:
-    """Run; the exit code says what the properties say."""
-    scenario, schedule = _what(options)
+    """Run the schedule and return the exit code for its verdict."""
+    scenario, schedule = _select_schedule(options)
     if options.html is not None:
         refuse_unwritable(options.html, Path(options.scenario))
     interrupted = False
@@ -47,24 +47,24 @@ def run(options: Namespace) -> int:
         options.heartbeat.begin("the run")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else Sendings())
     else:
-        record, interrupted = _for_real(options, scenario, schedule)
+        record, interrupted = _run_on_processes(options, scenario, schedule)
     if options.json:
         print_json(_document(record, options.real))
     else:
         show(_lines(record, options.real, scenario))
-        show(["Interrupted: the properties speak of what happened until then."] if interrupted else [])
+        show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
         write_whole(options.html, [spacetime_html(record).encode()])
         show([f"The diagram is in {options.html}"] if not options.json else [])
     return INTERRUPTED if interrupted and record.failure is None else code_of(record.status)
 
 
-def _what(options: Namespace) -> tuple[type[Scenario], Schedule]:
-    """The scenario and the schedule that were asked for: of a file, or the N-th of a seed."""
+def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
+    """Return the scenario and the schedule, either read from a file or generated from a seed and a number."""
     path = Path(options.scenario)
     if path.suffix == ".json":
         if any(getattr(options, name) is not None for name in ("seed", "number", "mutant", "budget", "nemesis")):
-            raise UsageError("--seed, --number, --mutant, --budget and --nemesis choose a schedule, and this file is one: leave them out")
+            raise UsageError("--seed, --number, --mutant, --budget and --nemesis cannot be used with a schedule file: leave them out")
         reference = reference_from(codec.header(path).scenario, path)
         found = scenario_of(reference, path)
         return found, codec.read(path, found).schedule.replace(scenario=reference)
@@ -75,20 +75,20 @@ def _what(options: Namespace) -> tuple[type[Scenario], Schedule]:
     return scenario, schedule.replace(scenario=options.scenario)
 
 
-def _for_real(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
+def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
     folder: Path = options.real
     length = (schedule.actions[-1].at if schedule.actions else 0.0) + 1.0 + scenario.calm
     pulse = Pulse(quiet=options.json)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        task = progress.add_task("running for real, s", total=length, told="")
+        task = progress.add_task("seconds on real processes", total=length, told="")
 
         def each(seconds: float, what: str) -> None:
             done = min(seconds, length)
             progress.update(task, completed=done)
             if what:
                 progress.update(task, told=what)
-            pulse.tell("running for real, s", round(done), round(length), what)
+            pulse.tell("seconds on real processes", round(done), round(length), what)
 
         record = run_for_real(schedule, scenario, folder, reference=schedule.scenario, each=each, stop=interrupt)
     write_history(record.history, folder / HISTORY)
@@ -96,13 +96,13 @@ def _for_real(options: Namespace, scenario: type[Scenario], schedule: Schedule) 
 
 
 def _lines(record: Record, folder: Path | None, scenario: type[Scenario]) -> list[str]:
-    """What happened, what became of the faults, the verdicts."""
+    """Return the report: a summary, the schedule with the effect of each fault, and the verdicts."""
     schedule, counts = record.schedule, record.statistics
     where = "simulated" if folder is None else f"on {counted(len(scenario.hosts) + len(scenario.outsiders), 'real host')}"
     mutant = f" with {schedule.mutant}" if schedule.mutant else ""
     messages = f"{counts.messages_delivered:,} messages delivered, {counts.messages_dropped:,} lost"
     struck = counted(sum(strike.struck for strike in record.strikes), "fault")
-    lines = [f"{schedule.scenario}{mutant}, {where}: {record.ended:.1f} s, {messages}, {struck} struck"]
+    lines = [f"{schedule.scenario}{mutant}, {where}: {record.ended:.1f} s, {messages}, {struck} injected"]
     ends = Counter((operation.function, operation.outcome) for operation in record.history.operations)
     for function in scenario.operations():
         told = ", ".join(f"{ends[function, outcome]} {outcome.value}" for outcome in Outcome if ends[function, outcome])
@@ -115,7 +115,7 @@ def _lines(record: Record, folder: Path | None, scenario: type[Scenario]) -> lis
     lines += failing_lines(record)
     if folder is not None:
         quoted = shlex.quote(str(folder / SCHEDULE))
-        lines += ["", f"In {folder}: {HISTORY}, {SCHEDULE}, and of every host its disk and its output"]
+        lines += ["", f"In {folder}: {HISTORY}, {SCHEDULE}, and each host's disk and output"]
         lines += [f"The same schedule, simulated:   killpoint run {quoted}"]
     return lines
 

@@ -1,4 +1,4 @@
-"""`killpoint scenarios`: what is installed, and what each is about."""
+"""`killpoint scenarios`: list and describe the installed scenarios."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def run(options: Namespace) -> int:
 
 
 def installed() -> tuple[dict[str, type[Scenario]], dict[str, str]]:
-    """The installed scenarios by name, and why others cannot be loaded: some need an extra that is not installed."""
+    """Return the installed scenarios by name, and the error of each one that cannot be loaded, such as a missing extra."""
     found, missing = {}, {}
     for name in scenario_names():
         try:
@@ -60,11 +60,11 @@ def installed() -> tuple[dict[str, type[Scenario]], dict[str, str]]:
 
 
 def sound_scenario(reference: str, mutant: str | None) -> type[Scenario]:
-    """The scenario that a reference names, looked over with that mutant before anything else looks at it.
+    """Find a scenario and validate it with `mutant` applied.  Return the scenario without the mutant.
 
     Raises:
-        UnknownScenarioError: there is no such scenario.
-        ScenarioError: it has no such mutant, or something in it is wrong.
+        UnknownScenarioError: There is no such scenario.
+        ScenarioError: The scenario has no such mutant, or is invalid.
     """
     scenario = find_scenario(reference)
     problem = validated(scenario.mutant(mutant))
@@ -74,5 +74,5 @@ def sound_scenario(reference: str, mutant: str | None) -> type[Scenario]:
 
 
 def about(kind: type) -> str:
-    """The first line of a docstring, as words."""
+    """Return the first line of a class's docstring."""
     return (kind.__doc__ or "").strip().partition("\n")[0].strip()

@@ -1,4 +1,4 @@
-"""`killpoint shrink FILE`: go on shrinking a failing schedule, for as long as one likes."""
+"""`killpoint shrink FILE`: continue shrinking a failing schedule."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from .interrupt import Interruptible
 __all__ = ["followed", "left", "run"]
 
 FEW = 6
-"""So many actions are told one by one while shrinking goes on."""
+"""The progress line lists the remaining actions once there are at most this many."""
 
 
 def run(options: Namespace) -> int:
-    """Shrink, save beside the file, confirm.  Ctrl-C and SIGTERM keep the smallest schedule so far."""
+    """Shrink the schedule, save it beside the file, and confirm it.  Ctrl-C and SIGTERM keep the smallest schedule so far."""
     if not options.runs:
         raise UsageError("--runs 0 leaves nothing to try: give the number of runs, at least 1")
     if options.seconds is not None:
@@ -66,10 +66,10 @@ def followed(
     *,
     heartbeat: Heartbeat,
 ) -> Shrinker:
-    """A shrinker that shows what it has while it goes on, from step `first` on.
+    """Return a shrinker that starts at step `first` and reports its progress.
 
     Raises:
-        UsageError: the limit in the environment is no number of seconds.
+        UsageError: The limit in the environment is not a number of seconds.
     """
     try:
         seconds = limit()
@@ -84,14 +84,14 @@ def followed(
         told = f"{counted(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
         pulse.tell("seconds of shrinking", round(passed), round(seconds), told)
-        heartbeat.begin(f"shrinking, after {counted(shrinker.runs, 'run')},")  # which ends with a run in a fresh process
+        heartbeat.begin(f"shrinking, after {counted(shrinker.runs, 'run')},")  # covers the final confirmation too
 
     shrinker = Shrinker(scenario, record, budget=shrink.BUDGET if runs is None else runs, each=each, stop=stop, first=first)
     return shrinker
 
 
 def left(schedule: Schedule) -> str:
-    """What there is of a schedule, in a few words: `3 actions left: c1 put x 1, kill n1, c2 get x`."""
+    """Summarize the remaining schedule: `3 actions left: c1 put x 1, kill n1, c2 get x`."""
     actions = schedule.actions
     told = f": {', '.join(action_text(action)[0] for action in actions)}" if len(actions) <= FEW else ""
     return f"{counted(len(actions), 'action')} left{told}{' and noise' if schedule.noise or schedule.overrides else ''}"

@@ -1,4 +1,4 @@
-"""`killpoint states SPACE`: visit every state of a small system, until one is wrong."""
+"""`killpoint states SPACE`: visit every state of a small system until one violates an invariant."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
-    """Visit them; the exit code says whether all hold."""
+    """Visit the states and return the exit code."""
     if options.most < 1:
         raise UsageError("--most 0 leaves nothing to visit")
-    space = _made(options.space, _settings(options.set))
+    space = _create_space(options.space, _settings(options.set))
     interrupt, pulse = Interruptible(), Pulse(quiet=options.json)
     with interrupt, progress_bar(quiet=options.json) as progress:
         task = progress.add_task("visiting", total=options.most, told="")
@@ -39,7 +39,7 @@ def run(options: Namespace) -> int:
             visited = visit(space, most=options.most, stop=interrupt, tell=tell)
         except StateError:
             raise
-        except Exception as error:  # of the space, which is its author's
+        except Exception as error:  # raised by the user's StateSpace
             raise AuthorError(f"{options.space} failed: {told(error)}") from error
     if options.json:
         head = {"space": options.space, "status": visited.status.value, "interrupted": bool(interrupt)}
@@ -50,17 +50,17 @@ def run(options: Namespace) -> int:
 
 
 def _lines(visited: Visited) -> list[str]:
-    """What was found, in words."""
+    """Return the result as terminal lines."""
     seen = f"{counted(visited.states, 'state')}, {counted(visited.steps, 'step')} between them"
     if visited.wrong:
         path = [f"    {number:2}  {step}" for number, step in enumerate(visited.path, 1)]
-        return [f"Wrong: {visited.wrong}.", *path, f"Found after {seen}; nothing shorter leads to anything wrong."]
+        return [f"Wrong: {visited.wrong}.", *path, f"Found after {seen}; no shorter path leads to a violation."]
     if visited.complete:
         return [f"All hold: {seen}, none more than {visited.depth} from the beginning."]
     return [f"Unknown: {seen}, up to {visited.depth} from the beginning; none of them is wrong, and there are more."]
 
 
-def _made(reference: str, settings: dict[str, Any]) -> StateSpace[Any]:
+def _create_space(reference: str, settings: dict[str, Any]) -> StateSpace[Any]:
     make = find_space(reference)
     try:
         return make(**settings)
@@ -70,7 +70,7 @@ def _made(reference: str, settings: dict[str, Any]) -> StateSpace[Any]:
 
 
 def _settings(words: Sequence[str]) -> dict[str, Any]:
-    """Values by name: numbers, true and false where they look so, else text."""
+    """Parse `NAME=VALUE` arguments.  A value is decoded as JSON if possible, and otherwise stays a string."""
     settings: dict[str, Any] = {}
     for word in words:
         name, equals, value = word.partition("=")

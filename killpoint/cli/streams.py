@@ -1,10 +1,10 @@
-"""Standard streams that are closed, full or read by nobody.
+"""Handle standard streams that are closed, full, or a broken pipe.
 
-A program that was started with a stream closed (`>&-`) has None in its place, and gives its number to the next file it opens, which then
-gets what was meant for the stream.  So closed streams are opened here, before anything else.  Nothing can be written to such an output, as
-to one on a full disk: that is the user's to know, since what was found is lost.
+If a program starts with a stream closed (`>&-`), Python sets that stream to None.  The next opened file then reuses the descriptor and
+receives the stream's output.  Closed streams are therefore reopened first.  Writing to a reopened standard output fails, as on a full disk,
+so the user learns that the result is lost.
 
-Python writes once more what could not be written when it ends, and complains.  So that is thrown away.
+At exit, Python retries unwritten output and prints an error.  `abandon_output` prevents that.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ __all__ = ["abandon_output", "open_closed", "output_fails"]
 
 
 def open_closed() -> None:
-    """Give closed streams their numbers back.  Input is empty, output cannot be written, and complaints go nowhere."""
-    # A file gets the lowest number that is free, so the order matters.
+    """Reopen closed standard streams.  Input is empty, writing output fails, and error messages are discarded."""
+    # Each open takes the lowest free descriptor, so the order matters.
     if sys.stdin is None:
         sys.stdin = os.fdopen(os.open(os.devnull, os.O_RDONLY), encoding="utf-8")
     if sys.stdout is None:
@@ -27,7 +27,7 @@ def open_closed() -> None:
 
 
 def output_fails() -> bool:
-    """True if standard output does not take what is left to be written, nor an empty line."""
+    """Return True if writing a newline to standard output and flushing it fails."""
     try:
         sys.stdout.write("\n")
         sys.stdout.flush()
@@ -37,7 +37,7 @@ def output_fails() -> bool:
 
 
 def abandon_output() -> None:
-    """Let standard output take anything, and keep nothing."""
+    """Redirect standard output to the null device."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, sys.stdout.fileno())
     os.close(nowhere)

@@ -1,10 +1,10 @@
-"""A campaign on several processes, with the same outcome as on one.
+"""Run a campaign on several processes, with the same result as on one.
 
-The n-th schedule depends on the seed and on n only, so processes run a few in a row each and say what they counted
-(`explore/campaign/batch.py`), on this machine or in a cluster (`explore/campaign/executors.py`).  For a campaign that ends with the first
-failure, results are
-taken in the order of the schedules.  One that fails, or that ends in an error, is not told at all: whoever asked runs it again, as a single
-process would have, and so it is the first failure that is found, however many processes there are.
+Schedule n depends only on the seed and on n.  Each worker runs a batch of consecutive schedules and returns their counts
+(`explore/campaign/batch.py`), locally or in a cluster (`explore/campaign/executors.py`).
+
+A campaign that stops at the first failure consumes the results in schedule order.  The caller reruns a schedule that failed or raised in
+its own process.  The same failure is therefore found with any number of workers.
 """
 
 from __future__ import annotations
@@ -26,28 +26,28 @@ from .console import tell
 __all__ = ["ROW", "Campaign", "batches", "tallies", "tallies_of"]
 
 ROW = 4
-"""Schedules that a process runs before it says what it counted."""
+"""The number of schedules in a batch."""
 
 PATIENCE = 5.0
-"""Seconds without a result after which it is told what the processes are at; then again, each time after twice as many."""
+"""Seconds without a result before the workers' progress is reported.  Later reports come at twice this interval."""
 
 LOOK_EVERY = 0.2
-"""Seconds between two looks whether to stop."""
+"""Seconds between checks for a stop request."""
 
 LAST_WORD = 5.0
-"""Seconds that processes have to end the run that they are at when they are stopped."""
+"""Seconds that workers get to finish their current run after a stop request."""
 
 AHEAD = 3
-"""Batches that are given out for each process."""
+"""The number of batches that are queued per worker."""
 
 _Row: TypeAlias = "tuple[int, int, Future[Batch]]"
-"""First schedule, end, and what comes of them."""
+"""A submitted batch: its first schedule, its exclusive end, and its future."""
 
 
 def tallies(
     campaign: Campaign, first: int, examples: int, number: int, stop: Callable[[], bool] = lambda: False
 ) -> Iterator[tuple[int, Tally]]:
-    """`tallies_of` with so many processes of this machine, which are gone when this ends."""
+    """Call `tallies_of` with up to `number` local processes, and shut them down afterwards."""
     with processes(min(number, -(-(examples - first) // ROW))) as pool:
         yield from tallies_of(pool, campaign, first, examples, stop)
 
@@ -60,9 +60,9 @@ def tallies_of(
     stop: Callable[[], bool] = lambda: False,
     found: Counter[str] | None = None,
 ) -> Generator[tuple[int, Tally], None, bool]:
-    """The counts of schedules `first` to `examples - 1`, one after another; returns whether the next one has to be run again here.
+    """Yield the number and tally of schedules `first` to `examples - 1` in order, until `stop` returns True.
 
-    It ends when `stop` says so.  Where the time of the processes went is added to `found`.
+    Return True if the next schedule failed or raised, so that the caller must rerun it.  The workers' profile samples are added to `found`.
     """
     rows = ((start, min(start + ROW, examples)) for start in range(first, examples, ROW))
     for start, batch in batches(pool, campaign, rows, stop, in_order=True):
@@ -71,7 +71,7 @@ def tallies_of(
         if found is not None:
             found.update(batch.found)
         failed = batch.failures[0].number if batch.failures else None
-        if batch.stopped and start + len(batch.tallies) > first + 1:  # else there would be nothing to tell
+        if batch.stopped and start + len(batch.tallies) > first + 1:  # drop the interrupted run, unless it is the only one
             batch.tallies.pop()
         for number, tally in enumerate(batch.tallies, start):
             if number == failed:
@@ -85,43 +85,43 @@ def tallies_of(
 def batches(
     pool: Pool, campaign: Campaign, rows: Iterable[tuple[int, int]], stop: Callable[[], bool], *, in_order: bool
 ) -> Iterator[tuple[int, Batch | BaseException]]:
-    """Have batches run: for each (first, end) of `rows` the first and what came of it, which may be an error.
+    """Run a batch for each (first, end) in `rows`.  Yield its first schedule number and its result or exception.
 
-    Either `in_order`, or each as soon as it is there.  When `stop` says so, what the processes have done by then comes as well, so that the
-    last batches may be incomplete.
+    Results come in submission order if `in_order`, and otherwise as they finish.  After `stop` returns True, partial batches are yielded
+    too.
     """
     waiting = iter(rows)
-    given: list[_Row] = []
+    submitted: list[_Row] = []
     watch = _Watch(pool.size)
     try:
         while not stop():
-            with _uninterrupted():
-                while len(given) < AHEAD * pool.size and (row := next(waiting, None)) is not None:
-                    given.append((*row, pool.executor.submit(pool.run, campaign, *row)))
-            if not given:
+            with _ignore_sigint():
+                while len(submitted) < AHEAD * pool.size and (row := next(waiting, None)) is not None:
+                    submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
+            if not submitted:
                 return
-            if not watch.wait_for(given[:1] if in_order else given, given, stop):
+            if not watch.wait_for(submitted[:1] if in_order else submitted, submitted, stop):
                 break
-            place = next(place for place, (_, _, future) in enumerate(given) if future.done())
-            start, _end, future = given.pop(place)
+            place = next(place for place, (_, _, future) in enumerate(submitted) if future.done())
+            start, _end, future = submitted.pop(place)
             error = future.exception()
             if error is None and pool.check is not None:
                 pool.check(future.result())
             yield start, future.result() if error is None else error
-        yield from _left(pool, given)
+        yield from _collect_partial(pool, submitted)
     finally:
-        for _start, _end, future in given:
+        for _start, _end, future in submitted:
             future.cancel()
 
 
-def _left(pool: Pool, given: list[_Row]) -> Iterator[tuple[int, Batch]]:
-    """What the processes have done when they are stopped, in order."""
+def _collect_partial(pool: Pool, submitted: list[_Row]) -> Iterator[tuple[int, Batch]]:
+    """Stop the workers and yield their partial batches in order."""
     if pool.end is None:
         return
-    for _start, _end, future in given:
-        future.cancel()  # unless it has begun
+    for _start, _end, future in submitted:
+        future.cancel()  # has no effect on a running batch
     pool.end()
-    begun = [(start, future) for start, _end, future in given if not future.cancelled()]
+    begun = [(start, future) for start, _end, future in submitted if not future.cancelled()]
     wait([future for _start, future in begun], LAST_WORD)
     for start, future in begun:
         if future.done() and future.exception() is None and future.result().tallies:
@@ -129,45 +129,45 @@ def _left(pool: Pool, given: list[_Row]) -> Iterator[tuple[int, Batch]]:
 
 
 class _Watch:
-    """Tells what the processes are at when the next result is long in coming."""
+    """A reporter of the workers' progress while a result is overdue."""
 
     def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._size = size
         self._clock = clock
         self._since: dict[int, float] = {}
 
-    def wait_for(self, wanted: Sequence[_Row], given: Sequence[_Row], stop: Callable[[], bool]) -> bool:
-        """Return True when one of those that are wanted is there, or False when `stop` says so."""
-        self._note(given)
+    def wait_for(self, wanted: Sequence[_Row], submitted: Sequence[_Row], stop: Callable[[], bool]) -> bool:
+        """Wait for one of the `wanted` batches.  Return True when it is done, or False if `stop` returns True first."""
+        self._note(submitted)
         due = self._clock() + PATIENCE
         while not wait([future for _, _, future in wanted], LOOK_EVERY, FIRST_COMPLETED).done:
             if stop():
                 return False
             if self._clock() >= due:
-                self._note(given)
-                tell("; ".join(self._states(given)))
+                self._note(submitted)
+                tell("; ".join(self._states(submitted)))
                 due += 2 * PATIENCE
         return True
 
-    def _note(self, given: Sequence[_Row]) -> None:
-        """Batches are worked at in their order, so as many as there are processes are being run."""
-        being_run = [start for start, _end, future in given if not future.done()][: self._size]
+    def _note(self, submitted: Sequence[_Row]) -> None:
+        """Record the start times of running batches.  Batches start in order, so the first `size` unfinished ones are running."""
+        being_run = [start for start, _end, future in submitted if not future.done()][: self._size]
         now = self._clock()
         self._since = {start: self._since.get(start, now) for start in being_run}
 
-    def _states(self, given: Sequence[_Row]) -> Iterator[str]:
+    def _states(self, submitted: Sequence[_Row]) -> Iterator[str]:
         now = self._clock()
-        ends = {start: end for start, end, _ in given}
+        ends = {start: end for start, end, _ in submitted}
         for number, (start, since) in enumerate(self._since.items(), 1):
             yield f"process {number}: schedules {start} to {ends[start] - 1} for {now - since:.0f} s"
-        ready = sum(end - start for start, end, future in given if future.done())
+        ready = sum(end - start for start, end, future in submitted if future.done())
         if ready:
             yield f"{ready} later ones are done"
 
 
 @contextmanager
-def _uninterrupted() -> Iterator[None]:
-    """Processes that are started meanwhile ignore Ctrl-C, which goes to all of a terminal, and is for the one that asked."""
+def _ignore_sigint() -> Iterator[None]:
+    """Ignore SIGINT inside the block, so that child processes started there leave Ctrl-C to this process."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return

@@ -141,13 +141,13 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
         ((), "a command is missing: explore, campaign, run, drill, crashes, states, replay, diff, shrink, check, convert, determinism"),
         (("dance",), "invalid choice: 'dance'"),
         (("explore",), "the following arguments are required: SCENARIO"),
-        (("explore", REGISTER, "--seed", "x"), "argument --seed: 'x' is no whole number"),
+        (("explore", REGISTER, "--seed", "x"), "argument --seed: 'x' is not a whole number"),
         (("explore", REGISTER, "--seed", str(2**64)), "does not fit into 64 bits"),
         (("explore", REGISTER, "--examples", "-3"), "-3 is negative"),
         (("explore", REGISTER, "--examples", "5", "--start", "5"), "--start 5 leaves nothing to run"),
         (("explore", REGISTER, "--examples", "0"), "--examples 0 leaves nothing to run: give the number of schedules, at least 1"),
         (("explore", REGISTER, "--examples", "-1"), "-1 is negative"),
-        (("explore", REGISTER, "--seed", "abc"), "argument --seed: 'abc' is no whole number"),
+        (("explore", REGISTER, "--seed", "abc"), "argument --seed: 'abc' is not a whole number"),
         (("explore", REGISTER, "--out", "/proc/killpoint"), "--out: the folder /proc/killpoint cannot be written to: "),
         (("explore", REGISTER, "--budget", "none"), "invalid choice: 'none'"),
         (("explore", REGISTER, "--mutant", "lazy"), "ReplicatedRegister has no mutant 'lazy'; it has none"),
@@ -172,8 +172,8 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
         (("check", "nowhere.edn"), "nowhere.edn cannot be read: No such file or directory"),
         (("check", "nowhere.edn", "--model", "abacus"), "nowhere.edn cannot be read: No such file or directory"),
         (("check", "replicated_register.py", "--model", "abacus"), "there is no model 'abacus': choose one of "),
-        (("check", "x", "--timeout", "soon"), "soon is no positive number of seconds"),
-        (("check", "x", "--timeout", "0"), "0 is no positive number of seconds"),
+        (("check", "x", "--timeout", "soon"), "soon is not a positive number of seconds"),
+        (("check", "x", "--timeout", "0"), "0 is not a positive number of seconds"),
         ((*REGISTERS, "eventual"), "there is no consistency 'eventual': choose one of linearizable, sequential, "),
         ((*REGISTERS, "k-atomic"), "how many versions? k-atomic=2, say, and not 'k-atomic'"),
         ((*REGISTERS, "k-atomic=0"), "how many versions? k-atomic=2, say, and not 'k-atomic=0'"),
@@ -345,7 +345,7 @@ def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_w
     file.unlink()
     file.parent.rmdir()
     assert "the property Breath failed to judge the run: IndexError" in told
-    assert "This was in a run of shrinking schedule " in told
+    assert "Raised while shrinking schedule " in told
     assert "to run it again: killpoint explore broken.py:Misjudged --seed 4 --examples " in told
 
 

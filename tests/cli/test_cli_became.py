@@ -35,7 +35,7 @@ def test_a_call_that_did_not_begin_says_why(killpoint: Killpoint) -> None:
         Call(1.1, "c1", "read"),
         Call(1.3, "c1", "read"),
     )
-    assert [line for line in lines if " c1 " in line and "struck" not in line] == [
+    assert [line for line in lines if " c1 " in line and "injected" not in line] == [
         "0.200 s c1 write 1",
         "0.300 s c1 read did not begin: c1 was busy",
         "0.800 s c1 read did not begin: c1 was paused",
@@ -55,24 +55,24 @@ def test_what_comes_after_a_violation_did_not_happen(killpoint: Killpoint) -> No
         Call(0.5, "c1", "read"),
         Inject(0.6, faults.Kill(target="n1")),
     )
-    assert lines[0].endswith("did not strike: the run had ended")
+    assert lines[0].endswith("not injected: the run had ended")
     assert lines[3:] == [
         "0.400 s c1 read",
         "0.500 s c1 read did not begin: the run had ended",
-        "0.600 s kill n1 did not strike: the run had ended",
+        "0.600 s kill n1 not injected: the run had ended",
     ]
 
 
 def test_the_end_of_all_faults_has_a_line_where_it_ends_any(killpoint: Killpoint) -> None:
     pause = Inject(0.5, faults.Pause(target="n1", duration=1.9))
     assert told(killpoint, FORGETFUL, pause, Call(0.6, "c1", "read")) == [
-        "0.500 s pause n1 until all faults end struck n1",
+        "0.500 s pause n1 until all faults end injected on n1",
         "0.600 s c1 read",
         "1.600 s all faults end",
     ]
-    assert told(killpoint, FORGETFUL, Inject(0.5, faults.Kill(target="n1"))) == ["0.500 s kill n1 struck n1", "1.500 s all faults end"]
+    assert told(killpoint, FORGETFUL, Inject(0.5, faults.Kill(target="n1"))) == ["0.500 s kill n1 injected on n1", "1.500 s all faults end"]
     brief = Inject(0.5, faults.Pause(target="n1", duration=0.9))
-    assert told(killpoint, FORGETFUL, brief) == ["0.500 s pause n1 for 0.9 s struck n1"]
+    assert told(killpoint, FORGETFUL, brief) == ["0.500 s pause n1 for 0.9 s injected on n1"]
     assert told(killpoint, FORGETFUL, pause, budget="quorum-safe")[-1] == "1.500 s all faults end"
     twice = told(killpoint, FORGETFUL, pause, pause)
     assert twice[1].startswith("0.500 s pause n1 for 1.9 s did nothing: ")
@@ -86,8 +86,8 @@ def test_the_trace_says_what_became_of_a_fault_that_did_nothing(killpoint: Killp
     strikes = [line.partition(" strike  ")[2].strip() for line in lines if " strike  " in line]
     assert strikes == [
         "kill n1",
-        "kill n2  did nothing: over budget, more hosts would have been impaired than a quorum-safe run may",
-        "kill n1  did nothing: down, paused or cut off already, or nobody held the role",
+        "kill n2  did nothing: over budget, a quorum-safe run may not impair this many hosts",
+        "kill n1  did nothing: the host was already down, paused or partitioned, or no host had the role",
     ]
 
 

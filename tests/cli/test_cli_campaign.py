@@ -48,7 +48,7 @@ def test_an_interrupted_campaign_goes_on_with_what_is_missing(killpoint: Killpoi
         patch.setattr(Results, "add", add_and_press)
         ended = killpoint(*arguments)
     assert ended.code == 130
-    assert "The same command goes on." in ended.out
+    assert "Run the same command again to resume." in ended.out
     with Results(Path("found.db")) as results:
         assert 0 < results.seeds()[0] < 30
     whole = killpoint(*arguments, "--json").document

@@ -218,7 +218,7 @@ def test_standard_input_that_does_not_end_is_not_waited_for(killpoint: Killpoint
 def test_limits_that_are_none_are_refused(killpoint: Killpoint, wrong: list[str]) -> None:
     ended = killpoint("check", "h.edn", "--model", "register", *wrong)
     assert ended.code == 3
-    assert "is no positive number of" in ended.err
+    assert "is not a positive number of" in ended.err
 
 
 def in_a_process_of_its_own(*arguments: str, given: str | None = None) -> tuple[int, str, str]:

@@ -305,7 +305,7 @@ def test_a_write_of_other_bytes_of_the_same_size_is_the_first_difference(killpoi
 def test_a_missing_fault_is_shown_with_what_follows(killpoint: Killpoint) -> None:
     ended = killpoint("diff", saved(*LOST), saved(WRITE, *LOST[2:], name="b.json"))
     lines = [" ".join(line.split()) for line in ended.out.splitlines()]
-    assert "only in A: 0.150 s kill n1 at the 1st saved of n1 for 0.1 s" in lines
+    assert "only in A: 0.150 s kill n1 when n1 reaches saved the 1st time, for 0.1 s" in lines
     assert "A 0.201000 s strike kill n1" in lines
     assert "A 0.301000 s n1 restart incarnation=2" in lines
     assert "0.600 s c1 read() A -> None B -> 2" in lines

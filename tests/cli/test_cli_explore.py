@@ -19,7 +19,7 @@ from killpoint.sim import codec
 
 
 def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) -> None:
-    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 20)
+    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 20, "--verbose")
     assert ended.code == 0
     assert "20 schedules" in ended.out
     assert re.search(r"pause +[1-9]", ended.out)
@@ -29,7 +29,7 @@ def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) 
 
 
 def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Killpoint) -> None:
-    ended = killpoint("explore", REGISTER, "--seed", 3)
+    ended = killpoint("explore", REGISTER, "--seed", 3, "--verbose")
     assert ended.code == 1
     (path,) = Path(".killpoint").iterdir()
     assert "Linearizable(Register) fails: " in ended.out
@@ -42,13 +42,13 @@ def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Ki
 def test_other_faults_than_the_scenarios_own_strike_and_are_kept_when_it_goes_on(
     killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--faults", "clock-skew,slow-cpu")
+    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--faults", "clock-skew,slow-cpu", "--verbose")
     assert ended.code == 0
     assert re.search(r"clock-skew +[1-9]", ended.out)
     assert re.search(r"slow-cpu +[1-9]", ended.out)
     assert "pause" not in ended.out
     with interrupted_after(3, monkeypatch):
-        ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 500, "--faults", "slow-cpu,pause")
+        ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 500, "--faults", "slow-cpu,pause", "--verbose")
     assert "--faults slow-cpu,pause --start 2" in ended.out
 
 
@@ -99,11 +99,11 @@ def test_a_mutant_is_explored_and_named_in_the_file(killpoint: Killpoint) -> Non
 def test_a_system_that_does_nothing_is_not_valid(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:Silent", "--examples", 5)
     assert ended.code == 2
-    assert re.search(r"! The system never did anything for a client: none of \d+ operations was ok", ended.out)
+    assert re.search(r"! The system never served a client: none of \d+ operations was ok", ended.out)
     assert "verdict unknown  vacuous: no operation was ever ok" in ended.out
     assert " held\n" not in ended.out
     assert "No ask was ok" in ended.out
-    assert "compromise-key never struck" in ended.out
+    assert "compromise-key was never injected" in ended.out
     summary = killpoint("explore", "explore_scenarios.py:Silent", "--examples", 5, "--json").document["summary"]
     assert isinstance(summary, dict)
     assert any("No ask was ok" in warning for warning in summary["warnings"])
@@ -128,19 +128,29 @@ class HalfGone(Scenario):
 """
 
 
+def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint) -> None:
+    arguments = "explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--examples", 50
+    summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
+    size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith("!")][-3:]
+    assert re.search(r"OneServer  \d+ schedules?, ", size)
+    assert re.fullmatch(r"\d+ faults? injected, \d+ of \d+ operations? ok \(--verbose shows the tables\)", activity)
+    assert verdict.startswith("verdict invalid")
+    assert re.search(r"valid +invalid +unknown", killpoint(*arguments, "--out", "full", "--verbose").out)
+
+
 def test_a_host_that_is_gone_for_good_is_named_and_the_closing_line_points_there(killpoint: Killpoint) -> None:
     Path("half_gone.py").write_text(HALF_GONE)
     ended = killpoint("explore", "half_gone.py:HalfGone", "--examples", 3)
     assert ended.code == 0
     assert "! n2 was not running at the end of 3 of 3 runs: its program had returned." in ended.out
-    assert "verdict valid  1 of 1 property held, but not everything was put to the test (see above)" in ended.out
+    assert "verdict valid  1 of 1 property held, but not everything was tested (see above)" in ended.out
 
 
 def test_in_a_pipe_progress_is_told_in_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.Pulse", partial(Pulse, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = ended.err.splitlines()
-    assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults struck", lines[0])
+    assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults injected", lines[0])
     assert re.fullmatch(r"seconds of shrinking \d+/\d+: \d+ runs, \d+ actions left.*", lines[-1])
     assert killpoint("explore", REGISTER, "--seed", 3, "--json").err == ""
 

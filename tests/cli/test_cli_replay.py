@@ -42,7 +42,7 @@ def test_a_replay_tells_events_schedule_verdict_and_comparison(killpoint: Killpo
     kinds = [line.split()[4] for line in lines[: lines.index("")] if line.split()[3] == "n1"]
     assert kinds == ["kill", "restart"]
     assert "Schedule (noise 0; seed 1):" in lines
-    assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +struck n1", line) for line in lines)
+    assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1", line) for line in lines)
     assert "Undecided, because the run ends with the violation: NoCrash." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)
     assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-1])

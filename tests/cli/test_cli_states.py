@@ -45,7 +45,7 @@ def test_a_wrong_state_is_told_with_what_leads_to_it(killpoint):
         "Wrong: 2 is too many.",
         "     1  [bold]one more than 0",
         "     2  [bold]one more than 1",
-        "Found after 3 states, 2 steps between them; nothing shorter leads to anything wrong.",
+        "Found after 3 states, 2 steps between them; no shorter path leads to a violation.",
     ]
 
 

@@ -75,7 +75,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     result = outcome(machine(OneServer), options)
     assert result.wasSuccessful()
     assert result.testsRun == 1
-    assert re.fullmatch(r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults struck", options.notes["summary"])
+    assert re.fullmatch(r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected", options.notes["summary"])
     assert "vacuous" not in options.notes
 
 
@@ -226,9 +226,9 @@ def test_an_unknown_mutant_is_refused_when_the_machine_is_made() -> None:
 def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     options = Options(examples=5)
     ((_, told),) = outcome(machine(Silent), options).failures
-    assert re.search(r"NothingSucceededError: The system never did anything for a client: none of \d+ operations was ok", told)
+    assert re.search(r"NothingSucceededError: The system never served a client: none of \d+ operations was ok", told)
     assert "No ask was ok" in options.notes["vacuous"]
-    assert "compromise-key never struck" in options.notes["vacuous"]
+    assert "compromise-key was never injected" in options.notes["vacuous"]
 
 
 def test_a_failure_that_a_fresh_process_misses_is_reported_as_unconfirmed() -> None:

@@ -229,7 +229,7 @@ def test_what_was_never_tried_is_told_even_if_the_test_passes(project: pytest.Py
     assert "profile nightly" not in result.stdout.str()
     vacuous = r"vacuous: test_example\.py::TestRefused::runTest: No ask was ok of \d+\."
     assert re.search(vacuous, result.stdout.str())
-    told = [r".*::TestRefused: 2 schedules, \d+ virtual seconds, 0 faults struck", r"    ask 0 of \d+ ok, think (\d+) of \1 ok"]
+    told = [r".*::TestRefused: 2 schedules, \d+ virtual seconds, 0 faults injected", r"    ask 0 of \d+ ok, think (\d+) of \1 ok"]
     result.stdout.re_match_lines(told, consecutive=True)
     quiet = project.runpytest_inprocess("--killpoint-examples=2", "--killpoint-seed=1", "-q").stdout.str()
     assert re.search(vacuous, quiet)
@@ -256,7 +256,7 @@ def test_a_system_that_does_nothing_fails_its_test(project: pytest.Pytester) -> 
     )
     result = project.runpytest_inprocess("--killpoint-examples=2")
     result.assert_outcomes(failed=1)
-    result.stdout.re_match_lines([r".*NothingSucceededError: The system never did anything for a client: none of \d+ operations"])
+    result.stdout.re_match_lines([r".*NothingSucceededError: The system never served a client: none of \d+ operations"])
 
 
 class Misjudging:

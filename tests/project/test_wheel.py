@@ -34,7 +34,8 @@ def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None
 
 
 def test_the_wheel_holds_what_is_no_module(distribution: Path) -> None:
-    assets = {packaged(path.relative_to(ROOT).as_posix()) for path in (ROOT / "report" / "assets").iterdir()}
+    files = [path for folder in ("assets", "templates") for path in (ROOT / "report" / folder).iterdir()]
+    assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
     with wheel(distribution) as archive:
         assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *assets} == {
             name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name

@@ -296,7 +296,7 @@ def test_the_command_runs_for_real_and_leaves_a_history_that_can_be_checked(tmp_
     ended = killpoint("run", file, "--real", folder, "--html", page)
     assert ended.returncode == 0, ended.stdout + ended.stderr
     assert "on 3 real hosts" in ended.stdout
-    assert "struck n1" in ended.stdout
+    assert "injected on n1" in ended.stdout
     assert "Holds: NoCrash, Linearizable(Register)." in ended.stdout
     assert page.read_text().startswith("<!doctype html>")
     assert killpoint("check", folder / "history.jsonl", "--model", "register").returncode == 0

@@ -195,7 +195,7 @@ def test_the_table_gives_back_every_event_with_its_time_host_cause_and_details()
         skipped = ("sender", "body", "sent") if kind in ("deliver", "drop") else ()
         shown = {key: value_text(value) for key, value in event.detail.items() if key not in skipped and value not in (None, "")}
         assert said | {"what became of it": ""} == shown | {"what became of it": ""}
-    assert all("struck" in said["what became of it"] for *_, said in rows if "what became of it" in said)
+    assert all("injected" in said["what became of it"] for *_, said in rows if "what became of it" in said)
     assert sum("what became of it" in said for *_, said in rows) == sum(strike.struck for strike in RECORD.strikes)
 
 
@@ -258,7 +258,7 @@ def test_lanes_roles_terms_faults_and_partitions_are_there() -> None:
     labels = {(kind, label) for _, kind, _, _, label, *_ in data.spans}
     assert {("l", "leader term 1"), ("c", "candidate term 2"), ("down", "down"), ("paused", "paused")} <= labels
     struck = {what: (became, hosts) for _, what, became, struck, hosts in data.strikes if struck}
-    assert struck["partition leader from all other hosts of the system"] == ("struck n3, phase idle", [2])
+    assert struck["partition leader from all other hosts of the system"] == ("injected on n3, phase idle", [2])
     assert [what for _, what, _, struck, _ in data.strikes if not struck] == ["kill n5"]
     ((_, _, inside, outside, way, words),) = data.cuts
     assert (inside, outside, way, words) == ([2], [0, 1, 3, 4], "both", "no messages between n3 and n1 n2 n4 n5")
@@ -290,7 +290,7 @@ def test_the_page_calls_actions_and_what_became_of_them_as_the_terminal_does() -
 def test_the_verdict_and_the_schedule_are_in_words() -> None:
     words = told(fragment(PAGE, "<header", "</header>"))
     assert "Linearizable(Ledger) fails: an issue returned index 8" in words
-    assert "struck n4, phase idle" in words
+    assert "injected on n4, phase idle" in words
     assert "Holds: NoDuplicates." in words
     assert "civictrust with ack-before-fsync, seed 20261" in words
 

@@ -69,11 +69,11 @@ def test_what_never_struck_and_what_never_succeeded_is_named() -> None:
     tally = tally_of([record for record in RECORDS if record.failure is None])
     assert tally.warnings == []
     tally.expect(faults=["pause", "kill"], functions=["read"])
-    assert tally.warnings == ["pause never struck: it was never tried.", "No read was ok: it was never called."]
+    assert tally.warnings == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
     tally.struck["kill"] = {}
     tally.idle["kill"] = {"over-budget": 1_200}
     tally.operations["issue"] = {"info": 7}
-    assert tally.warnings[:1] == ["kill never struck in 1,200 attempts."]
+    assert tally.warnings[:1] == ["kill was never injected in 1,200 attempts."]
     assert "No issue was ok of 7." in tally.warnings
 
 
@@ -96,10 +96,10 @@ def test_what_a_campaign_that_failed_soon_did_not_get_to_is_no_news() -> None:
     tally.expect(faults=["pause"], functions=["read"])
     assert tally.warnings == []
     tally.idle["pause"] = {"nothing": 1, "run-ended": 3}
-    assert tally.warnings == ["pause never struck in 1 attempt."]
+    assert tally.warnings == ["pause was never injected in 1 attempt."]
     tally.idle["pause"] = {"run-ended": 3}
     tally.schedules = 300
-    assert tally.warnings == ["pause never struck: it was never tried.", "No read was ok: it was never called."]
+    assert tally.warnings == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
 
 
 def test_every_fault_of_a_schedule_is_in_one_column() -> None:
@@ -180,7 +180,7 @@ def closing(tally: Tally) -> str:
 
 def test_the_closing_line_of_a_system_in_which_nothing_succeeded_does_not_say_that_anything_held() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 4}}, properties={"P": {"valid": 3}})
-    assert closing(tally) == "verdict unknown vacuous: no operation was ever ok, so that the properties held means nothing"
+    assert closing(tally) == "verdict unknown vacuous: no operation was ever ok, so the properties were not tested"
     tally.properties["P"]["invalid"] = 1
     assert closing(tally) == "verdict invalid 1 of 1 property failed: P"
 
@@ -189,7 +189,7 @@ def test_the_closing_line_points_to_what_was_not_put_to_the_test() -> None:
     tally = Tally(schedules=3, operations={"read": {"ok": 4}}, properties={"P": {"valid": 3}})
     assert closing(tally) == "verdict valid 1 of 1 property held"
     tally.expect(faults=["kill"])
-    assert closing(tally) == "verdict valid 1 of 1 property held, but not everything was put to the test (see above)"
+    assert closing(tally) == "verdict valid 1 of 1 property held, but not everything was tested (see above)"
 
 
 def lives(*kinds: str) -> Record:
@@ -220,7 +220,7 @@ def test_columns_that_count_something_say_what_they_mean() -> None:
     assert "  over budget: it would have impaired more hosts than a quorum-safe run may" in text.splitlines()[5]
     assert not any(word in text for word in ("nothing:", "not reached:", "info:", "no phase"))
     tally.operations["read"]["info"] = 1
-    assert "  info: nobody knows whether the operation happened" in drawn(tally, 120)
+    assert "  info: the client did not learn whether the operation took effect" in drawn(tally, 120)
 
 
 def test_a_property_that_is_given_twice_is_counted_once_by_its_worst_verdict() -> None:
@@ -234,7 +234,7 @@ def test_nothing_is_valid_of_a_system_in_which_nothing_succeeded() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 1_200}, "write": {}}, properties={"P": {"valid": 3}})
     assert tally.status is Status.UNKNOWN
     assert tally.warnings[-1] == (
-        "The system never did anything for a client: none of 1,200 operations was ok, so nothing was put to the test."
+        "The system never served a client: none of 1,200 operations was ok, so nothing was tested."
     )
     tally.properties["P"]["invalid"] = 1
     assert tally.status is Status.INVALID
@@ -260,7 +260,7 @@ def test_the_table_fits_the_terminal_and_says_everything(width: int) -> None:
         "NoDuplicates",
     ):
         assert words in flat
-    assert "! clock-jump never struck in 2 attempts." in text
+    assert "! clock-jump was never injected in 2 attempts." in text
     assert "verdict invalid 1 of 2 properties failed: " in flat
     assert "no order of the operations explains it" in flat
     assert "times real time" in flat
@@ -273,6 +273,6 @@ def test_a_wide_terminal_puts_operations_and_properties_side_by_side() -> None:
 
 def test_properties_that_were_asked_of_fewer_runs_say_why() -> None:
     tally = Tally(schedules=2, properties={"NoCrash": {"valid": 2}, "Converges": {"valid": 1}})
-    assert "in fewer runs than there are" in drawn(tally, 120)
+    assert "fewer verdicts than runs" in drawn(tally, 120)
     tally.properties["Converges"] = {"valid": 1, "unknown": 1}
     assert "in fewer runs" not in drawn(tally, 120)

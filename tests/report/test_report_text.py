@@ -92,15 +92,15 @@ def test_a_schedule_says_what_every_fault_became_and_what_every_override_does() 
     assert text.schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
-        "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                    struck n1, phase idle",
+        "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                    injected on n1, phase idle",
         (
-            "    0.300 s  power-loss n2, keeps the first 3 units not synced    at the 3rd disk:fsync of n2  "
-            "never struck: the boundary that it waited for was not crossed before the faults ended"
+            "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    when n2 reaches disk:fsync the 3rd time  "
+            "never injected: its injection point was not reached before the faults ended"
         ),
         "    0.350 s  delay by 0.02 s and duplicate after 0.5 s n1 -> n3 (2nd sent at that time)",
         (
             "    0.400 s  kill n3                                              for 0.25 s                   "
-            "did nothing: over budget, more hosts would have been impaired than a quorum-safe run may"
+            "did nothing: over budget, a quorum-safe run may not impair this many hosts"
         ),
         "    0.450 s  c2 read",
         "             n1's disk takes up to 0.0125 s for 1 operation",
@@ -111,16 +111,16 @@ def test_a_schedule_says_what_every_fault_became_and_what_every_override_does() 
 @pytest.mark.parametrize(
     ("fault", "short", "at_length"),
     [
-        (PowerLoss(target="n1"), "power-loss n1 none", "power-loss n1, keeps none of what was not synced"),
-        (PowerLoss(target="n1", keep="all"), "power-loss n1 all", "power-loss n1, keeps all of what was not synced"),
-        (PowerLoss(target="n", keep="zeros"), "power-loss n zeros", "power-loss n, keeps zeros in place of what was not synced"),
-        (PowerLoss(target="n", keep="zeros:1"), "power-loss n zeros:1", "power-loss n, keeps zeros in place of the last unit not synced"),
-        (PowerLoss(target="n", keep="zeros:2"), "power-loss n zeros:2", "power-loss n, keeps zeros in place of the last 2 unsynced units"),
-        (PowerLoss(target="n", keep="subset:77"), "power-loss n subset:77", "power-loss n, keeps half of what was not synced (subset:77)"),
-        (PowerLoss(target="n1", keep="units:0,2"), "power-loss n1 units:0,2", "power-loss n1, keeps only units 0,2 of those not synced"),
+        (PowerLoss(target="n1"), "power-loss n1 none", "power-loss n1, loses all unsynced changes"),
+        (PowerLoss(target="n1", keep="all"), "power-loss n1 all", "power-loss n1, keeps all unsynced changes"),
+        (PowerLoss(target="n", keep="zeros"), "power-loss n zeros", "power-loss n, replaces unsynced data with zeros"),
+        (PowerLoss(target="n", keep="zeros:1"), "power-loss n zeros:1", "power-loss n, replaces the last unsynced change with zeros"),
+        (PowerLoss(target="n", keep="zeros:2"), "power-loss n zeros:2", "power-loss n, replaces the last 2 unsynced changes with zeros"),
+        (PowerLoss(target="n", keep="subset:77"), "power-loss n subset:77", "power-loss n, keeps a random half of the unsynced changes (subset:77)"),
+        (PowerLoss(target="n1", keep="units:0,2"), "power-loss n1 units:0,2", "power-loss n1, keeps only the unsynced changes numbered 0,2"),
         (Partition(target="n1"), "partition n1 isolate", "partition n1 from all other hosts of the system"),
-        (Partition(target="n1", shape="inbound"), "partition n1 inbound", "partition n1, it hears nothing of the other hosts"),
-        (Partition(target="n1", shape="outbound"), "partition n1 outbound", "partition n1, no other host hears it"),
+        (Partition(target="n1", shape="inbound"), "partition n1 inbound", "partition n1, dropping messages to it"),
+        (Partition(target="n1", shape="outbound"), "partition n1 outbound", "partition n1, dropping messages from it"),
         (Partition(target="n1", shape="halves"), "partition n1 halves", "partition the system in two, n1 on a side without a majority"),
         (Partition(target="n1", shape="bridge"), "partition n1 bridge", "partition the system in two, n1 still reaches both sides"),
         (Kill(target="n1"), "kill n1", "kill n1"),
@@ -150,7 +150,7 @@ def test_what_a_partition_is_said_to_do_it_does_whatever_the_number_of_hosts(sha
     assert ("without a majority" in told) == (shape == "halves")
     if shape == "halves":
         assert 2 * len(hears["n2"]) <= size
-    elif "every host still hears a majority" in told:
+    elif "every host still reaches a majority" in told:
         assert all(2 * len(heard) > size for heard in hears.values())
     elif "still reaches both sides" in told:
         assert len(hears["n2"]) == size
@@ -285,8 +285,8 @@ def test_a_fault_that_has_waited_is_told_with_the_time_when_it_struck() -> None:
     schedule = Schedule("x", 1, (waiting, Inject(at=0.1, fault=Kill(target="n2"))))
     strikes = (Strike(0, "kill", "struck", 0.25, 7, hosts=("n1",)), Strike(1, "kill", "struck", 0.1, 3, hosts=("n2",)))
     first, second = text.schedule_lines(schedule, strikes)
-    assert first.endswith("struck n1 at 0.250 s")
-    assert second.endswith("struck n2")
+    assert first.endswith("injected on n1 at 0.250 s")
+    assert second.endswith("injected on n2")
 
 
 def test_of_many_hosts_that_a_call_asked_three_are_named() -> None:

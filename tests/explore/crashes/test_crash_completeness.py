@@ -186,7 +186,7 @@ def test_a_sampled_sweep_reports_its_share(written: Written, capsys: pytest.Capt
     written("large", f"{HEAD}def main():\n    Path('data').write_text('x' * 2048)\ndef check(): pass\n")
     assert main(["crashes", "large.py", "--states", "4", "--samples", "0"]) == 0
     out = capsys.readouterr().out
-    assert "all of them at 2 of 3 boundaries.  The rest have more than --states 4, and were sampled: 5 of at most 21 (23.8%)." in out
+    assert "all of them at 2 of 3 injection points.  The rest have more than --states 4, and were sampled: 5 of at most 21 (23.8%)." in out
     assert "after every crash that was tried." in out
 
 

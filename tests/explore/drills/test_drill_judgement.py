@@ -81,7 +81,7 @@ def test_a_fault_that_is_not_injected_does_not_pass() -> None:
     silent = type("Silent", (Store,), {"roles": ("captain",), "drills": (nobody,)})
     found = report(silent, "node-crash")
     assert found.status is Status.UNKNOWN
-    assert "the boundary that it waited for was not crossed" in check(found, "the failure strikes").said
+    assert "its injection point was not reached" in check(found, "the failure strikes").said
 
 
 def test_a_system_that_does_not_answer_was_never_steady() -> None:
