@@ -1,8 +1,10 @@
 """Killpoint: a Jepsen-style, property-based model checker for distributed systems written in Python on trio.
 
-The names below are the public interface; everything else is reachable through its module (`killpoint.properties`,
-`killpoint.sim`). They are imported when they are first asked for: pytest loads Killpoint's plugin into every project of the
-environment, and a project that does not use it must not pay for trio, Hypothesis and networkx.
+The names in `__all__` are the public interface.  Everything else is reached through its module, such as `killpoint.properties` or
+`killpoint.sim`.
+
+Names are imported on first use.  pytest loads Killpoint's plugin into every project in the environment, and projects that do not use it
+should not pay for importing trio, Hypothesis and networkx.
 """
 
 import os
@@ -102,7 +104,7 @@ if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # 
 
 
 def __getattr__(name: str) -> object:
-    """Import a public name from where it is defined."""
+    """Import a public name on first use."""
     if name in _MODULES:
         return import_module(f".{_MODULES[name]}", __name__)
     if name not in _HOME:
@@ -112,5 +114,5 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    """Every public name, imported or not."""
+    """List every public name, including those that are not imported yet."""
     return sorted({*globals(), *__all__})

@@ -270,11 +270,11 @@ def _corpus(config: pytest.Config) -> Path | None:
     return corpus if corpus is not None else default if default.is_dir() else None
 
 
-def _tell(config: pytest.Config, line: str) -> None:
+def _print_line(config: pytest.Config, line: str) -> None:
     """Print a line while a test runs, bypassing the capture.  An xdist worker has no terminal."""
     terminal, capture = config.pluginmanager.get_plugin("terminalreporter"), config.pluginmanager.get_plugin("capturemanager")
     if terminal is not None and capture is not None:
-        streams = sys.stdout, sys.stderr  # in the middle of a run these are the hosts'
+        streams = sys.stdout, sys.stderr  # during a run, these are redirected to the hosts
         with capture.global_and_fixture_disabled():
             terminal.ensure_newline()
             terminal.write_line(line)
@@ -303,5 +303,5 @@ def _options(item: pytest.Item) -> Options:
         node=f"{item.path if absolute else file}{colons}{names}",
         absolute=absolute,
         clusters=[],
-        tell=lambda line: _tell(config, line),
+        tell=lambda line: _print_line(config, line),
     )

@@ -56,7 +56,7 @@ def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str
 
 
 def _explored(passed: Sequence[tuple[str, dict[str, str]]]) -> list[str]:
-    """Describe what the passing tests ran.  That nothing failed means little by itself."""
+    """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
     details = ("struck", "novelty") if len(explored) <= _DETAILED else ("novelty",)
     lines = []

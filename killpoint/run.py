@@ -1,7 +1,7 @@
-"""A run to look at: a record with everything that a person wants to ask of it.
+"""Load and inspect a finished run.
 
-`load` replays a schedule file with the full trace; `Run` then answers from the record, and runs the schedule again, up to a
-moment, when asked what the hosts were at that moment.
+`load` replays a schedule file with the full trace and returns a `Run`.  Most of its methods read the record.  `Run.at` reruns the schedule
+up to a given time to capture the hosts' state.
 """
 
 from __future__ import annotations
@@ -49,18 +49,22 @@ USUAL_LINES = 40
 
 
 class Timeline:
-    """The space-time diagram of a run; a notebook shows it as a picture, `print` as lines."""
+    """The space-time diagram of a run.  A notebook displays it as a picture, and `print` lists its events."""
 
     def __init__(self, record: Record, until: float | None = None) -> None:
         self._record = record
         self._until = until
 
     def html(self) -> str:
-        """A complete page, which needs nothing else."""
+        """Return the diagram as a self-contained HTML page."""
         return spacetime_html(self._record, until=self._until)
 
     def save(self, path: str | Path) -> None:
-        """Write the page to a file, atomically."""
+        """Write the HTML page to `path` atomically.
+
+        Raises:
+            OSError: The file cannot be written.
+        """
         write_whole(path, [self.html().encode()])
 
     def _repr_html_(self) -> str:
@@ -71,10 +75,14 @@ class Timeline:
 
 
 class Explanation:
-    """The causal past of a violation: everything that can have had a part in it, and nothing that cannot.
+    """The causal past of a violation: all the events that could have influenced it.
 
-    `graph` is networkx's, see `properties/graph.py`; `words` are its events in order, one line each.  Printed, it shows the events that
-    the verdict names, irregular deliveries, faults, and the events nearest to the violation (`report/causal_past.py`).
+    Printing it shows the events that the verdict names, irregular deliveries, faults, and the events nearest to the violation (see
+    `report/causal_past.py`).
+
+    Attributes:
+        verdict: The violation.
+        graph: The causal past as a networkx graph (see `properties/graph.py`).
     """
 
     def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None) -> None:
@@ -95,7 +103,7 @@ class Explanation:
 
     @property
     def words(self) -> list[str]:
-        """Every event of the past."""
+        """One line for each event of the causal past, in order."""
         return causal_words(self.graph)
 
     def __str__(self) -> str:
@@ -110,9 +118,12 @@ class Explanation:
 
 
 class Run:
-    """A finished run.  `record` may come from exploring; without a trace the schedule is run again to get one.
+    """A finished run, with its history, trace and verdicts.  Use `load` to get one from a schedule file.
 
-    `filed` is what was noted in the file that the schedule came from, if it came from one.
+    Args:
+        record: The record of the run.  If it has no trace, the schedule is rerun to get one.
+        scenario: The scenario class.
+        filed: The contents of the schedule's file, if it came from one.
     """
 
     def __init__(self, record: Record, scenario: type[Scenario], filed: Filed | None = None) -> None:
@@ -123,11 +134,11 @@ class Run:
         self.scenario = scenario
         self._filed = filed
 
-    # -- what it was ------------------------------------------------------------------------------
+    # -- results ----------------------------------------------------------------------------------
 
     @property
     def schedule(self) -> Schedule:
-        """What the run was made from."""
+        """The schedule that produced this run."""
         return self.record.schedule
 
     @property
@@ -143,7 +154,7 @@ class Run:
 
     @property
     def operations(self) -> Table:
-        """What clients did, one row per operation."""
+        """The clients' operations, one row each."""
         return operation_table(self.history)
 
     @property
@@ -153,7 +164,7 @@ class Run:
 
     @property
     def digest(self) -> str:
-        """Hexadecimal; two runs are the same run if and only if their digests are equal."""
+        """A hexadecimal hash of the run.  Two runs are identical exactly if their digests are equal."""
         return self.record.digest
 
     @property
@@ -163,19 +174,22 @@ class Run:
 
     @property
     def failure(self) -> Verdict | None:
-        """The first property that failed, or None."""
+        """The verdict of the first property that failed, or None."""
         return self.record.failure
 
     # -- compared with the file -------------------------------------------------------------------
 
     @property
     def noted(self) -> Failure | None:
-        """How the schedule failed when it was saved; None if that is not known."""
+        """The failure that the schedule's file records, or None."""
         return self._filed.failure if self._filed is not None else None
 
     @property
     def comparison(self) -> str:
-        """`same failure`, `different failure`, `passes now`; or `fails` or `passes` if none was noted in the file."""
+        """The result compared with the file: `same failure`, `different failure` or `passes now`.
+
+        If the file records no failure, it is `fails` or `passes`.
+        """
         if self.noted is None:
             return "fails" if self.failure is not None else "passes"
         if self.failure is None:
@@ -184,12 +198,12 @@ class Run:
 
     @property
     def identical(self) -> bool | None:
-        """True if this is the very run that was saved, to the last event; None if its digest was not noted."""
+        """Whether this run has the digest that the file records.  None if the file records no digest."""
         return self.noted.digest == self.digest if self.noted is not None and self.noted.digest else None
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """What has changed since the schedule was saved, in words: the scenario's code, Killpoint, Python, trio."""
+        """One phrase for each change since the schedule was saved: the scenario's code, or the version of Killpoint, Python or trio."""
         if self._filed is None:
             return ()
         now = codec.versions()
@@ -200,49 +214,71 @@ class Run:
 
     @cached_property
     def stale(self) -> str | None:
-        """A warning if the schedule passes while faults that struck when it was saved no longer do; otherwise None."""
+        """A warning if the schedule passes but some faults that originally took effect no longer do, or else None."""
         return None if self._filed is None else stale_warning(self._filed, self.record, self.scenario)
 
     # -- variants ---------------------------------------------------------------------------------
 
     def with_mutant(self, name: str | None) -> Run:
-        """Run the same schedule with another planted bug, or with none.
+        """Run the same schedule with another planted bug.
+
+        Args:
+            name: The name of the planted bug, or None for the unmodified system.
+
+        Returns:
+            The new run.
 
         Raises:
-            ScenarioError: the scenario has no such mutant.
+            ScenarioError: The scenario has no such mutant.
         """
         return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario)
 
     def diff(self, other: Run, *, limit: int | None = 20, everything: bool = False) -> Difference:
-        """Find where this run and `other` first differ, and what follows.  `Difference` explains the arguments."""
+        """Find where this run and another first differ, and the differences that follow.
+
+        Args:
+            other: The run to compare with.
+            limit: The most lines in each printed list, or None for no limit.
+            everything: Also list messages and disk operations after the first difference.
+
+        Returns:
+            A `Difference`, which can be printed.
+        """
         from .diff import Difference  # noqa: PLC0415  # few replays need it
 
         return Difference(self, other, limit=limit, everything=everything)
 
     def save(self, path: str | Path) -> None:
-        """Write the schedule to a file, atomically, with its failure if it has one.
+        """Write the schedule to `path` atomically, together with its failure if there is one.
 
         Raises:
-            OSError: the file cannot be written.
+            OSError: The file cannot be written.
         """
         from .explore.finding import encode_run  # noqa: PLC0415  # imports the shrinker
 
         write_whole(path, [encode_run(self.record, self.scenario).encode()])
 
-    # -- looked at --------------------------------------------------------------------------------
+    # -- inspection -------------------------------------------------------------------------------
 
     def timeline(self, until: str | float | None = None) -> Timeline:
-        """The space-time diagram, up to a virtual time (`0.35`, `"350 ms"`) if one is given.
+        """Return the space-time diagram.
+
+        Args:
+            until: Leave out events after this virtual time, such as `0.35` or `"350 ms"`.
 
         Raises:
-            ValueError: that is no time.
+            ValueError: `until` is not a time.
         """
         return Timeline(self.record, None if until is None else end_of(parse_time(until)))
 
     def picture(self, prop: Linearizable | None = None) -> Picture:
-        """What clients did, and in which order it took effect; or why there is no such order (see `visualize.py`).
+        """Draw the clients' operations with a valid order, or with the reason why none exists.
 
-        The order is that of the scenario's first property that asks for one, unless another is given.
+        Args:
+            prop: The property to find an order for.  The default is the scenario's first `Linearizable`.
+
+        Returns:
+            A `Picture` to save or to display in a notebook.
         """
         if prop is None:
             prop = next((each for each in self.scenario.properties if isinstance(each, Linearizable)), None)
@@ -251,22 +287,25 @@ class Run:
 
     @property
     def graph(self) -> HistoryGraph:
-        """The history graph of operations and events, networkx's.  Made anew each time; half a second the first time."""
+        """The networkx graph of operations and events.  It is rebuilt on each access, and the first takes about half a second."""
         return history_graph(self.history.operations, self.trace)
 
     @property
     def graph_check(self) -> GraphCheck | None:
-        """The first violation as the history graph shows it: a cycle or a duplicate.  None if no property failed."""
+        """The first violation as found in the history graph: a cycle or a duplicate.  None if no property failed."""
         return confirm_on_graph(self.record, self.scenario)
 
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
-        """The causal past of everything that the first violation speaks of; None if no property failed.
+        """Compute the causal past of the events and operations in the first violation.
 
-        If the evidence names neither events nor operations it is that of the last event of the run.
+        If the evidence names neither, the causal past of the run's last event is used.
 
         Args:
-            limit: the maximum number of printed events, or None for all of them.  By default 40 are printed, and in addition every
-                message of the past that was late, duplicated or delivered across a pause.
+            limit: The most lines of events to print, or None for all.  The default prints 40, plus every message that was late, duplicated
+                or delivered across a pause.
+
+        Returns:
+            An `Explanation`, or None if no property failed.
 
         Raises:
             ValueError: `limit` is less than 1.
@@ -282,13 +321,17 @@ class Run:
         return Explanation(self.record, verdict, causal_past(graph, *ends), limit)
 
     def at(self, time: str | float) -> Moment:
-        """The state of every host once everything up to and including a virtual time has happened.  Cost: the run, again.
+        """Capture the state of every host at a virtual time.  This reruns the schedule up to that time.
 
-        Files come with their content and what of it is durable, and tasks with their stacks and local variables.  Times after the end
-        give the end.  A time that was copied from a listing, which rounds to microseconds, includes what stands there.
+        Args:
+            time: A time such as `0.35` or `"350 ms"`.  Events that a listing shows at this time are included, despite its rounding to
+                microseconds.  A time after the end gives the final state.
+
+        Returns:
+            A `Moment` with each host's files (current and durable content) and tasks (stacks and local variables).
 
         Raises:
-            ValueError: that is no time.
+            ValueError: `time` is not a time.
         """
         moment = parse_time(time)
         schedule = self.schedule
@@ -349,20 +392,25 @@ class Run:
 
 
 def end_of(time: float) -> float:
-    """The last instant (virtual seconds) that listings show as this time: they round to microseconds."""
+    """Return the latest virtual time that listings, which round to microseconds, still show as `time`."""
     return time + HALF_A_MICROSECOND
 
 
 def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:
     """Replay a schedule file with the full trace.
 
-    The scenario is found by the reference in the file unless it is given; a reference to a file is looked for from the working
-    folder and then from the folders above the schedule.
+    Args:
+        path: The schedule file.
+        scenario: The scenario class.  By default, the reference in the file is used.  A Python file that it names is looked for in the
+            working directory, and then in the folders above the schedule.
+
+    Returns:
+        The finished run.
 
     Raises:
-        ScheduleError: the file is no schedule, or speaks of hosts, operations, ... that the scenario does not have.
-        UnknownScenarioError: there is no such scenario.
-        ScenarioError: the scenario has no such mutant.
+        ScheduleError: The file is not a schedule, or names hosts or operations that the scenario lacks.
+        UnknownScenarioError: The scenario cannot be found.
+        ScenarioError: The scenario has no such mutant.
     """
     filed, scenario = read(Path(path), scenario)
     return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
@@ -376,7 +424,7 @@ def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, typ
 
 
 def reference_from(reference: str, path: Path) -> str:
-    """A reference of the schedule in `path` as it is found from the working folder; see `load`."""
+    """Resolve the scenario reference of the schedule at `path`, so that it works from the working directory.  See `load`."""
     source, colon, name = (reference, "", "") if reference.endswith(".py") else reference.rpartition(":")
     if source.endswith(".py") and not Path(source).exists():
         for folder in path.resolve().parents:
@@ -386,10 +434,10 @@ def reference_from(reference: str, path: Path) -> str:
 
 
 def scenario_of(reference: str, path: Path) -> type[Scenario]:
-    """The scenario that a reference of the schedule in `path` means, in the size that the schedule asks for.
+    """Find the scenario for `reference`, configured with the settings of the schedule at `path`.
 
     Raises:
-        UnknownScenarioError: there is none.
+        UnknownScenarioError: The scenario cannot be found.
     """
     try:
         return find_scenario(reference).fitted(codec.header(path).settings)
@@ -398,16 +446,16 @@ def scenario_of(reference: str, path: Path) -> type[Scenario]:
 
 
 def parse_time(text: str | float) -> float:
-    """Virtual seconds from `0.35`, `"0.35 s"`, `"350 ms"`.
+    """Convert a time such as `0.35`, `"0.35 s"` or `"350 ms"` to virtual seconds.
 
     Raises:
-        ValueError: it is none of these.
+        ValueError: The time is malformed, negative or not finite.
     """
     if isinstance(text, int | float) and not isinstance(text, bool):
         if not (isfinite(text) and text >= 0):
-            raise ValueError(f"{text} is no time: virtual time begins at 0")
+            raise ValueError(f"{text} is not a time: virtual time begins at 0")
         return float(text)
     match = re.fullmatch(r"\s*(\d+(?:\.\d*)?|\.\d+)\s*(s|ms|us)?\s*", text) if isinstance(text, str) else None
     if match is None:
-        raise ValueError(f"{text!r} is no time: write 3.2s, 350ms or a number of seconds")
+        raise ValueError(f"{text!r} is not a time: write 3.2s, 350ms or a number of seconds")
     return float(match[1]) * {"s": 1.0, "ms": 1e-3, "us": 1e-6}[match[2] or "s"]

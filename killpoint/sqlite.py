@@ -1,4 +1,4 @@
-"""SQLite for programs that run simulated and for real: `killpoint.sqlite.connect(path)`.  Needs the extra `sqlite`."""
+"""`killpoint.sqlite.connect(path)` opens a SQLite database, both in simulated and in real runs.  It needs the `sqlite` extra."""
 
 from __future__ import annotations
 

@@ -1,11 +1,10 @@
-"""Saved schedules that no test replays any more, because a test or a scenario was renamed or removed since.
+"""Find saved schedules that no test replays, because their test or scenario was renamed or removed.
 
-A test replays the schedules in `.killpoint/` that bear its name or that of its scenario, as `killpoint explore` saves them, and are of
-its scenario and mutant, and those of the corpus that are, whatever their names; see `killpoint/testing/regressions.py`.  All others it
-leaves alone
-without a word, since they may be another test's.  Only who knows all tests can tell that they are nobody's.
+A test replays the schedules of its scenario and mutant from two places (see `killpoint/testing/regressions.py`): files in `.killpoint/`
+that are named after the test or the scenario, and any file in the corpus.  It silently skips the others, since they may belong to another
+test.  Orphans can therefore be found only with the list of all tests.
 
-Reads nothing but the head of each file as JSON and imports nothing heavy: a session without a test of ours pays a look at a folder.
+This module parses the files as plain JSON and imports nothing heavy, so it costs little in projects that do not use Killpoint.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ from typing import NamedTuple
 __all__ = ["Explored", "orphans", "orphans_of_corpus"]
 
 LARGEST = 20_000_000
-"""Bytes; what is larger is no schedule."""
+"""The size in bytes above which a file is assumed not to be a schedule."""
 
 
 class Explored(NamedTuple):
-    """What a test explores: its name, a reference to the scenario, how reports call that, and the mutant."""
+    """A test's name, with the reference, label and mutant of the scenario that it explores."""
 
     test: str
     scenario: str
@@ -30,21 +29,21 @@ class Explored(NamedTuple):
     mutant: str | None
 
     def is_of(self, schedule: dict[str, object]) -> bool:
-        """Whether a schedule is of this scenario and mutant; of a reference to a file only the class counts."""
-        same = _class(str(schedule.get("scenario"))) == _class(self.scenario)
+        """Return True if the schedule has this scenario and mutant.  Only the class name of a `file.py:Class` reference is compared."""
+        same = _class_name(str(schedule.get("scenario"))) == _class_name(self.scenario)
         return same and schedule.get("mutant") == self.mutant
 
 
 def orphans(folder: Path, tests: Iterable[Explored]) -> list[Path]:
-    """The files among the failures that tests have saved in `folder` which none of `tests` replays.
+    """Return the saved failures in `folder` that none of `tests` replays.
 
-    What `killpoint explore` saved there, under a scenario's name, is replayed by it as well, with or without a test.
+    Files named after a scenario are not orphans, because `killpoint explore` replays them.
     """
     known = list(tests)
     found = []
     for path, schedule in _schedules(folder):
         name = path.stem.rpartition("-")[0]
-        scenario, mutant = _class(str(schedule.get("scenario"))), schedule.get("mutant")
+        scenario, mutant = _class_name(str(schedule.get("scenario"))), schedule.get("mutant")
         labels = {scenario.lower(), *(test.label.lower() for test in known if test.is_of(schedule))}
         by_explore = name.lower() in {f"{label}-{mutant}".lower() if mutant else label for label in labels}
         if not by_explore and not any(test.test == name and test.is_of(schedule) for test in known):
@@ -53,18 +52,18 @@ def orphans(folder: Path, tests: Iterable[Explored]) -> list[Path]:
 
 
 def orphans_of_corpus(folder: Path, tests: Iterable[Explored]) -> list[Path]:
-    """The files of a corpus of regression schedules which none of `tests` replays."""
+    """Return the schedules of a regression corpus that none of `tests` replays."""
     known = list(tests)
     return [path for path, schedule in _schedules(folder) if not any(test.is_of(schedule) for test in known)]
 
 
-def _class(reference: str) -> str:
-    """`Register` of `file.py:Register`; a name as it is."""
+def _class_name(reference: str) -> str:
+    """Return `Register` for `file.py:Register`.  A plain name is returned unchanged."""
     return reference.rpartition(":")[2]
 
 
 def _schedules(folder: Path) -> Iterator[tuple[Path, dict[str, object]]]:
-    """The schedules in a folder by name; what is none is somebody else's."""
+    """Yield the schedule files in a folder with their content, sorted by name.  Other files are skipped."""
     for path in sorted(folder.glob("*.json")):
         try:
             found = json.loads(path.read_bytes()) if path.stat().st_size <= LARGEST else None

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 __all__ = ["Table", "TupleTable"]
 
 MOST_ROWS = 200
-"""A notebook displays a longer table as its first and last rows."""
+"""The most rows that a notebook displays in full.  Of a longer table it shows the first and last rows."""
 
 END_ROWS = 15
 
@@ -27,10 +27,12 @@ def _none(_row: Mapping[str, Value]) -> Collection[str]:
 
 
 class Table(Sequence[Mapping[str, Value]]):
-    """Rows that all have the same columns.
+    """A sequence of rows that all have the same columns.
 
-    `answers` names the columns of a row in which None is a value like any other and shown; elsewhere it is an empty cell.
-    `columns` gives a table without rows its header.
+    Args:
+        rows: One mapping from column name to value per row.
+        answers: A function that returns the columns of a row in which None is displayed.  Elsewhere None is an empty cell.
+        columns: The header to use if there are no rows.
     """
 
     def __init__(
@@ -46,7 +48,7 @@ class Table(Sequence[Mapping[str, Value]]):
 
     @property
     def columns(self) -> tuple[str, ...]:
-        """Their names, in order."""
+        """The column names, in order."""
         return self._columns
 
     def __len__(self) -> int:
@@ -60,7 +62,7 @@ class Table(Sequence[Mapping[str, Value]]):
         return Table(self._rows[index], self._answers, columns=self._columns) if isinstance(index, slice) else self._rows[index]
 
     def to_pandas(self) -> DataFrame:
-        """The same as a data frame.
+        """Return the table as a data frame.
 
         Raises:
             ImportError: pandas is not installed.
@@ -145,7 +147,7 @@ class TupleTable(tuple[_Item, ...]):
 
 
 def _cell(value: Value) -> str:
-    """Text as it is, numbers short, everything else as it would be written."""
+    """Format a cell: strings unchanged, floats to six digits, and other values with `render`."""
     if isinstance(value, str):
         return value
     return f"{value:.6g}" if isinstance(value, float) else render(value)

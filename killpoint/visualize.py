@@ -1,10 +1,10 @@
-"""Pictures of histories: what `killpoint check --html` writes, and what a notebook shows.
+"""Draw histories, for `killpoint check --html` and for notebooks.
 
-The picture looks for orders anew, in every part of the object, and does so for at most `PATIENCE` seconds, or less if the check had less:
-a verdict may need no order (see `properties/linearizability/linearizations.py`), and nobody waits a minute for a line in a picture.
+A verdict does not always come with an order (see `properties/linearizability/linearizations.py`), so drawing searches for one in each part
+of the object.  The search takes at most `PATIENCE` seconds, or the check's timeout if that is shorter.
 
-These orders go with real time.  One that explains a history explains it to every weaker model too; that there is none says nothing of
-those, so then the operations stand without an order, and what the weaker model found wrong is marked.
+These orders respect real time, so they also satisfy every weaker model.  The absence of one proves nothing about a weaker model.  In that
+case the operations are drawn without an order, and the weaker model's evidence is marked.
 """
 
 from __future__ import annotations
@@ -37,28 +37,38 @@ PATIENCE = 10.0
 
 
 class Picture:
-    """The picture of a history: a page of its own, and in a notebook a cell."""
+    """The diagram of a history.  Save it as an HTML page, or display it in a notebook."""
 
     def __init__(self, page: str) -> None:
         self._page = page
 
     @classmethod
     def of(cls, examined: Examined, title: str, timeout: float | None = None) -> Picture:
-        """The picture of what was examined; orders are looked for in at most `timeout` seconds."""
+        """Draw a checked history.
+
+        Args:
+            examined: The history with its verdict.
+            title: The heading of the page.
+            timeout: The most seconds to search for orders, capped at 10.
+        """
         if examined.workload:
-            return cls(_transactions(examined, title))
+            return cls(_transactions_page(examined, title))
         if examined.specification is None:
             return cls(history_html(examined.history, examined.operations, title=title, verdict=examined.verdict, parts=examined.parts))
         history, operations = examined.history, examined.operations
         weaker = bool(examined.weaker)
-        return cls(_object(history, operations, operations, examined.specification, examined.verdict, title, timeout, weaker=weaker))
+        return cls(_object_page(history, operations, operations, examined.specification, examined.verdict, title, timeout, weaker=weaker))
 
     def html(self) -> str:
-        """A complete page, which needs nothing else."""
+        """Return the diagram as a self-contained HTML page."""
         return self._page
 
     def save(self, path: str | Path) -> None:
-        """Write the page to a file, atomically."""
+        """Write the HTML page to `path` atomically.
+
+        Raises:
+            OSError: The file cannot be written.
+        """
         write_whole(path, [self._page.encode()])
 
     def _repr_html_(self) -> str:
@@ -75,14 +85,21 @@ def draw(
     title: str = "history",
     timeout: float | None = None,
 ) -> Picture:
-    """The picture of a history, with the verdict and the order of its operations if there is a `model`.
+    """Draw a history.  With a `model`, also show the verdict and the order of the operations.
 
-    That is what `--model` takes, or a specification, or a property, which may look at some of the operations only.
+    Args:
+        history: The history to draw.
+        model: A model name as for `--model`, a specification, or a property.  A property may cover only some of the operations.
+        title: The heading of the page.
+        timeout: The time limit in seconds for checking (default 10).  The search for an order to draw takes at most 10.
+
+    Returns:
+        A `Picture` to save or to display in a notebook.
 
     Raises:
-        UnknownModelError: no model has this name.
-        ReadError: the model of this name does not know an operation.
-        SpecificationError: the specification or property does not.
+        UnknownModelError: No model has this name.
+        ReadError: The named model does not know an operation of the history.
+        SpecificationError: The specification or property does not know an operation of the history.
     """
     operations: Sequence[Operation] = history.operations
     if model is None:
@@ -97,11 +114,11 @@ def draw(
         specification, operations = as_meant(model, refused(operations, returns=getattr(model, "cas_returns", "")), keys=history.keyed)
         model = Linearizable(specification)
     prop = model
-    judged = [one for one in operations if prop.functions is None or one.function in prop.functions]
+    checked = [one for one in operations if prop.functions is None or one.function in prop.functions]
     if isinstance(prop, Isolation):
-        return Picture.of(Examined(prop.judge(judged), history, judged, workload=prop.workload, level=prop.level), title)
-    verdict = prop.judge(judged, _deadline(timeout))
-    return Picture(_object(history, operations, judged, prop.specification, verdict, title, timeout))
+        return Picture.of(Examined(prop.judge(checked), history, checked, workload=prop.workload, level=prop.level), title)
+    verdict = prop.judge(checked, _deadline(timeout))
+    return Picture(_object_page(history, operations, checked, prop.specification, verdict, title, timeout))
 
 
 def _deadline(timeout: float | None) -> Callable[[], bool]:
@@ -109,10 +126,10 @@ def _deadline(timeout: float | None) -> Callable[[], bool]:
     return lambda: time.monotonic() > ends
 
 
-def _object(
+def _object_page(
     history: Sequence[Event],
     operations: Sequence[Operation],
-    judged: Sequence[Operation],
+    checked: Sequence[Operation],
     specification: Specification,
     verdict: Verdict,
     title: str,
@@ -120,32 +137,32 @@ def _object(
     *,
     weaker: bool = False,
 ) -> str:
-    """The page of an object; the verdict may be that of a model `weaker` than linearizability."""
+    """Return the page for a history of one object.  `weaker` means that the verdict is for a model weaker than linearizability."""
     expired = _deadline(timeout)
     try:
-        parts = orders_of(specification, judged, expired=expired) if not weaker or verdict.status is Status.VALID else []
-    except SpecificationError:  # of what the verdict did not need to look at
+        parts = orders_of(specification, checked, expired=expired) if not weaker or verdict.status is Status.VALID else []
+    except SpecificationError:  # from an operation that the check never reached
         parts = []
     if weaker and any(part.status is not Status.VALID for part in parts):
         parts = []
-    # Of independent objects each begins as one of them does.
+    # Each of the independent objects has the same initial state.
     initial = (specification.each if isinstance(specification, Independent) else specification).initial
     return history_html(history, operations, title=title, verdict=verdict, parts=parts, initial=initial, expired=expired)
 
 
-def _transactions(examined: Examined, title: str) -> str:
-    # What could not be decided is not tried again.
+def _transactions_page(examined: Examined, title: str) -> str:
+    # Do not repeat an analysis that ended undecided.
     decided = examined.verdict.status is not Status.UNKNOWN
     found = analyse_transactions(examined.operations, examined.workload, level=examined.level, weak=decided)
-    wanted = {identity for anomaly in found.anomalies for identity in anomaly.told}
+    wanted = {identity for anomaly in found.anomalies for identity in anomaly.shown}
     named = [one for one in examined.operations if one.id in wanted]
     places = dict(zip((one.id for one in named), examined.places(named), strict=True))
-    told = [replace(one, lines=(*explained(one, named, lambda chosen: [places[each.id] for each in chosen]),)) for one in found.anomalies]
+    shown = [replace(one, lines=(*explained(one, named, lambda chosen: [places[each.id] for each in chosen]),)) for one in found.anomalies]
     evidence = examined.verdict.evidence
-    # What the verdict speaks of comes first, in the same words.
-    told.sort(key=lambda one: evidence is None or (one.kind, one.operations) != (evidence.kind, evidence.operations))
-    if evidence is not None and told and (told[0].kind, told[0].operations) == (evidence.kind, evidence.operations):
-        told[0] = replace(told[0], lines=evidence.lines)
+    # Put the verdict's own anomaly first, with the verdict's wording.
+    shown.sort(key=lambda one: evidence is None or (one.kind, one.operations) != (evidence.kind, evidence.operations))
+    if evidence is not None and shown and (shown[0].kind, shown[0].operations) == (evidence.kind, evidence.operations):
+        shown[0] = replace(shown[0], lines=evidence.lines)
     drawn = [one for part in examined.parts for one in part.operations] or examined.operations
     parts, verdict = examined.parts, examined.verdict
-    return history_html(examined.history, drawn, title=title, verdict=verdict, parts=parts, anomalies=told, counts=found.counts)
+    return history_html(examined.history, drawn, title=title, verdict=verdict, parts=parts, anomalies=shown, counts=found.counts)

@@ -1,23 +1,23 @@
 """Summarise the causal past of a violation in a few lines.
 
-A causal past (`properties/graph.py`) is exact and long: an election, a recovery from disk and half a second of heartbeats are hundreds
-of events.  Lines are therefore chosen by their weight and by their distance from the violation.  The weights, heaviest first:
+A causal past (`properties/graph.py`) is exact but long: an election, a recovery from disk and half a second of heartbeats are hundreds of
+events.  Lines are therefore chosen by their weight and by their distance from the violation.  The weights are, heaviest first:
 
-1. the events that the verdict names;
-2. faults that struck before the last of them, and their effects: kills, restarts, cuts;
-3. operations of clients;
-4. messages to and from clients, and messages that were lost;
-5. other messages that say something new, and changes of role or phase;
-6. the rest: heartbeats and their replies, disk operations, kill points.
+1. events that the verdict names
+2. faults injected before the last of those events, and their effects: kills, restarts, cuts
+3. client operations
+4. messages to and from clients, and lost messages
+5. other messages with new content, and changes of role or phase
+6. everything else: heartbeats and their replies, disk operations, kill points
 
-The distance is the number of events of the past between a line and the violation, or the nearest later event that the verdict names.
-A line competes with the next lighter lines at a fraction of its distance (`_REACH`).  So a heartbeat just before the violation displaces
-the election at the start of the run, but not the fault there.
+A line's distance is the number of events between it and the violation, or the next event that the verdict names.  Heavier lines have their
+distance divided by a larger factor (`_REACH`).  So a heartbeat just before the violation displaces the election at the start of the run,
+but not the fault there.
 
-Irregular deliveries (`messages.py`) never share a line, and come before all but the first weight.  Any other message is one line, its
-delivery.  Repetitions on a link between two lines of the first three weights share one line with a count.
+Irregular deliveries (`messages.py`) get their own lines, and rank below only the first weight.  Any other message is shown as its delivery.
+Repeats on a link share one line with a count, until a line of the first three weights intervenes.
 
-Faults are listed although most of them are not causes in Lamport's sense: they act through what then does not happen.
+Faults are listed although most are not causes in Lamport's sense: they act by preventing events.
 
 Cost: one pass over the trace, and sorting the lines.
 """
@@ -31,23 +31,23 @@ from dataclasses import dataclass
 
 from ..sim.record import Record
 from ..sim.trace import TraceEvent
-from .formatting import event_text, instant, value_text
+from .formatting import detail_text, event_text, instant, value_text
 from .messages import Arrow, arrows
 
 __all__ = ["fault_events", "past_lines"]
 
 _FAULTS = frozenset({"strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "crash", "exit", "calm"})
 NUMBER = re.compile(r"\d+(?:\.\d+)?(?:e-?\d+)?")
-_TURNS = frozenset({"role", "phase"})
-_OWN, _FAULT, _OPERATION, _TELLING, _NEW, _REST = range(6)
-_REACH = {_FAULT: 1024, _OPERATION: 64, _TELLING: 16, _NEW: 4, _REST: 1}
-"""By weight, the number of events of distance that count as one."""
+_STATE_KEYS = frozenset({"role", "phase"})
+_OWN, _FAULT, _OPERATION, _NOTABLE, _NEW, _REST = range(6)
+_REACH = {_FAULT: 1024, _OPERATION: 64, _NOTABLE: 16, _NEW: 4, _REST: 1}
+"""The divisor of a line's distance, by weight."""
 _HORIZON = 2
-"""With a limit, lines of the last two weights end at this many times the limit in weighted distance, even if there is room left."""
+"""Lines of the two lightest weights are dropped beyond a weighted distance of this many times the limit, even if there is room."""
 
 
 def fault_events(record: Record, past: Collection[int]) -> list[int]:
-    """Indices of the strikes that took effect before the last event of a past (indices of events), and of what they did, in order."""
+    """Return the indices of the faults injected up to the last event of `past`, and of their direct effects, in order."""
     assert record.trace is not None
     last = max(past, default=-1)
     struck = {strike.index for strike in record.strikes if strike.struck}
@@ -56,8 +56,10 @@ def fault_events(record: Record, past: Collection[int]) -> list[int]:
 
 @dataclass
 class _Line:
-    """One line to be: `count` messages, the last one at `until`, `alike` to the word or but for a number; it stands for so many
-    `events` of the past."""
+    """A candidate line that represents `events` events of the past.
+
+    It may merge `count` messages, the last at time `until`.  `alike` is False if their texts differ.
+    """
 
     event: TraceEvent
     weight: int
@@ -68,7 +70,7 @@ class _Line:
     alike: bool = True
     irregular: bool = False
     last: int = 0
-    """The index of the last event that a shared line stands for."""
+    """The index of the last event merged into this line."""
 
     def __str__(self) -> str:
         like = "" if self.alike else ", and the like"
@@ -94,7 +96,7 @@ def past_lines(
     if limit is not None and limit < 1:
         raise ValueError(f"a past cannot be told in {limit} lines: give a limit of at least 1, or None for no limit")
     assert record.trace is not None
-    lines = _Teller(record.trace, past, own).lines
+    lines = _LineBuilder(record.trace, past, own).lines
     chosen = lines if limit is None else _choose(lines, sorted(past), sorted(own), limit, all_irregular)
     left = sum(line.events for line in lines) - sum(line.events for line in chosen)
     hidden = sum(line.irregular for line in lines) - sum(line.irregular for line in chosen)
@@ -104,7 +106,7 @@ def past_lines(
 
 
 def _choose(lines: Sequence[_Line], past: Sequence[int], own: Sequence[int], limit: int, all_irregular: bool) -> list[_Line]:
-    """Return the lines that deserve the room.  `past` and `own` are sorted."""
+    """Return the highest-ranked lines that fit in `limit`.  `past` and `own` must be sorted."""
 
     def distance(line: _Line) -> float:
         if line.weight == _OWN:
@@ -112,28 +114,28 @@ def _choose(lines: Sequence[_Line], past: Sequence[int], own: Sequence[int], lim
         index = max(line.last, line.event.index)
         place, following = bisect_left(past, index), bisect_left(own, index)
         to_end = len(past) - place
-        # What led to an earlier event of the verdict matters too, but less than what led to the violation itself.
+        # The causes of earlier evidence count too, but less than the causes of the violation itself.
         to_own = 4 * (bisect_left(past, own[following]) - place + 1) if following < len(own) else to_end
         return min(to_end, to_own) / _REACH[line.weight]
 
     ranked = sorted(lines, key=lambda line: (line.weight != _OWN, not line.irregular, distance(line), -line.event.index))
-    near = [line for line in ranked if line.weight <= _TELLING or distance(line) <= _HORIZON * limit]
+    near = [line for line in ranked if line.weight <= _NOTABLE or distance(line) <= _HORIZON * limit]
     if not all_irregular:
         return near[:limit]
     return [line for line in near if line.irregular] + [line for line in near if not line.irregular][:limit]
 
 
-class _Teller:
-    """Goes through a trace once and makes lines of what is in the past."""
+class _LineBuilder:
+    """A builder that makes one pass over a trace and creates the lines for the events in `past`."""
 
     def __init__(self, trace: Sequence[TraceEvent], past: Collection[int], own: Collection[int]) -> None:
         self._own = own
-        self._lost = _at_stake(trace)
+        self._lost = _unsynced_at_power_loss(trace)
         self._clients = {event.host for event in trace if event.kind == "invoke"}
         flights = arrows(trace)
         self._flights = {trace[arrow.end].index: arrow for arrow in flights if arrow.end is not None}
         self._sends = {trace[arrow.start].index: arrow for arrow in reversed(flights)}
-        # A send is told by what came of it, where that is in the past.
+        # Show a message by its delivery or drop, if that event is in the past.
         told = {event.cause for event in trace if event.index in past and event.kind in ("deliver", "drop")}
         self.lines: list[_Line] = []
         self._open: dict[tuple[object, ...], _Line] = {}
@@ -142,15 +144,15 @@ class _Teller:
                 continue
             if event.kind == "send" and event.index in told and event.index not in own:
                 continue
-            self._tell(event)
+            self._add_event(event)
 
-    def _tell(self, event: TraceEvent) -> None:
+    def _add_event(self, event: TraceEvent) -> None:
         arrow = self._flights.get(event.index) or self._sends.get(event.index)
         irregular = arrow.irregular if arrow is not None and event.kind == "deliver" else ""
         if irregular:
-            weight = _OWN if event.index in self._own else _TELLING
+            weight = _OWN if event.index in self._own else _NOTABLE
             line = _Line(event, weight, f"{_words(event)}   ({irregular})", irregular=True)
-            # A shared line stands at its first message, so later repetitions would seem to come before this one.
+            # A merged line is placed at its first message, so later repeats would seem to precede this delivery.
             self._open = {key: shared for key, shared in self._open.items() if key[:2] != (event.detail.get("sender"), event.host)}
         elif event.index in self._own:
             line = _Line(event, _OWN, _words(event))
@@ -166,27 +168,27 @@ class _Teller:
     def _message(self, event: TraceEvent, arrow: Arrow) -> None:
         words = _words(event) + (f": {arrow.why}" if arrow.why and event.kind == "send" else "")
         link = (arrow.sender, arrow.to, event.kind)
-        if not arrow.routine:  # what comes after it repeats this one
+        if not arrow.routine:  # later routine messages repeat this one
             self._open.pop((*link, arrow.type, True), None)
-        # What is lost on a cut link, time and again, mostly differs in numbers only.
-        said = NUMBER.sub("0", words) if arrow.why or event.kind == "drop" else words
-        key = (*link, arrow.type if arrow.routine else said, arrow.routine)
+        # Messages that are lost repeatedly on a cut link usually differ only in their numbers.
+        pattern = NUMBER.sub("0", words) if arrow.why or event.kind == "drop" else words
+        key = (*link, arrow.type if arrow.routine else pattern, arrow.routine)
         line = self._open.get(key)
         if line is None:
-            self._open[key] = line = _Line(event, self._news(event, arrow), words, events=0, count=0)
+            self._open[key] = line = _Line(event, self._message_weight(event, arrow), words, events=0, count=0)
             self.lines.append(line)
         line.events, line.count, line.until = line.events + 1, line.count + 1, event.time
         line.last = event.index
         line.alike = line.alike and line.text == words
 
-    def _news(self, event: TraceEvent, arrow: Arrow) -> int:
-        """How much a message matters."""
+    def _message_weight(self, event: TraceEvent, arrow: Arrow) -> int:
+        """Return the weight of a message."""
         if arrow.routine:
             return _REST
         lost = bool(arrow.why) or event.kind == "drop"
         if lost or arrow.sender in self._clients or arrow.to in self._clients:
-            return _TELLING
-        # What was sent and arrived outside the past had no part in it.
+            return _NOTABLE
+        # A message that was delivered outside the causal past did not influence the violation.
         return _REST if event.kind == "send" else _NEW
 
     def _weight(self, event: TraceEvent) -> int:
@@ -194,11 +196,11 @@ class _Teller:
             return _FAULT
         if event.kind in ("invoke", "complete"):
             return _OPERATION
-        return _NEW if event.kind == "observe" and not _TURNS.isdisjoint(event.detail) else _REST
+        return _NEW if event.kind == "observe" and not _STATE_KEYS.isdisjoint(event.detail) else _REST
 
 
-def _at_stake(trace: Sequence[TraceEvent]) -> set[int]:
-    """Indices of the disk operations that were not synced when their host lost power."""
+def _unsynced_at_power_loss(trace: Sequence[TraceEvent]) -> set[int]:
+    """Return the indices of the disk operations that were unsynced when their host lost power."""
     pending: dict[tuple[str | None, object], list[int]] = {}
     found: set[int] = set()
     for event in trace:
@@ -218,5 +220,5 @@ def _words(event: TraceEvent) -> str:
     if event.kind == "strike":
         words = f"{value_text(event.detail.get('fault'))} {value_text(event.detail.get('target') or '')}"
     elif event.kind == "power-loss":
-        words = value_text(event.detail.get("kept", ""))
+        words = detail_text(value_text(event.detail.get("kept", "")))
     return f"{event.kind}  {words}".rstrip()

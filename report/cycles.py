@@ -1,7 +1,7 @@
-"""Anomalies of transactions as figures: the transactions of a cycle on a ring, each with an arrow to the one that must come after it.
+"""Draw a cycle of transactions as an SVG ring, with an arrow from each transaction to the one that must follow it.
 
-A cycle has one natural layout, so nothing is computed but angles: in the order of its edges, clockwise from the top.  The kinds of
-edges differ by their words and their dashes as well as by colour.  Elements of `svg` only; what transactions say is escaped.
+The transactions are placed clockwise in the order of the edges.  Edge kinds differ in label and dash pattern as well as in colour.  All
+text from the history is escaped.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ __all__ = ["anomaly_figure"]
 
 WIDTH, BOX, TALL = 372, 136, 34
 MOST = 12
-"""Transactions on one ring; longer cycles are told in words only."""
+"""The most transactions on a ring.  Longer cycles are described only in words."""
 
 
 def anomaly_figure(anomaly: Anomaly, operations: Mapping[int, Operation]) -> str:
-    """The ring of a cycle; empty for anomalies that are none, and for very long ones."""
+    """Return the SVG for a cycle.  Return an empty string if the anomaly is not a simple cycle, or is too long."""
     nodes = [step.before for step in anomaly.steps]
     if not 2 <= len(nodes) <= MOST or len(set(nodes)) < len(nodes):
         return ""
@@ -36,7 +36,7 @@ def anomaly_figure(anomaly: Anomaly, operations: Mapping[int, Operation]) -> str
 
 
 def _ring(count: int) -> list[tuple[float, float]]:
-    """Places of the boxes' centres, clockwise from the top; of many in two columns, down the right one and up the left one."""
+    """Return the centres of the boxes, clockwise from the top.  More than four boxes form two columns."""
     if count > 4:
         right, left = (count + 1) // 2, count // 2
         height = (right - 1) * 70.0
@@ -52,16 +52,16 @@ def _ring(count: int) -> list[tuple[float, float]]:
 
 def _box(identity: int, operation: Operation | None, at: tuple[float, float]) -> str:
     x, y = at
-    told = clean(", ".join(deeds(operation))) if operation is not None else ""
-    whose = f" {operation.who}" if operation is not None else ""
+    accesses = clean(", ".join(deeds(operation))) if operation is not None else ""
+    client = f" {operation.who}" if operation is not None else ""
     frame = f'<rect x="{x - BOX / 2:.1f}" y="{y - TALL / 2:.1f}" width="{BOX}" height="{TALL}" rx="5"/>'
-    name = f'<text x="{x:.1f}" y="{y - 3:.1f}"><tspan class="id">T{identity}</tspan>{escape(short(whose, 16))}</text>'
-    words = f'<text x="{x:.1f}" y="{y + 10:.1f}" class="does">{escape(short(told, 25))}</text>'
-    return f'<g class="node" data-op="{identity}"><title>{escape(told)}</title>{frame}{name}{words}</g>'
+    name = f'<text x="{x:.1f}" y="{y - 3:.1f}"><tspan class="id">T{identity}</tspan>{escape(short(client, 16))}</text>'
+    words = f'<text x="{x:.1f}" y="{y + 10:.1f}" class="does">{escape(short(accesses, 25))}</text>'
+    return f'<g class="node" data-op="{identity}"><title>{escape(accesses)}</title>{frame}{name}{words}</g>'
 
 
 def _edge(start: tuple[float, float], end: tuple[float, float], step: Step, count: int) -> str:
-    """A curve that bends outwards, from border to border."""
+    """Return an arrow that curves outwards from the border of one box to the border of the next."""
     (x1, y1), (x2, y2) = start, end
     length = hypot(x2 - x1, y2 - y1) or 1.0
     bend = 34.0 if count == 2 else 14.0
@@ -78,7 +78,7 @@ def _edge(start: tuple[float, float], end: tuple[float, float], step: Step, coun
 
 
 def _border(centre: tuple[float, float], towards: tuple[float, float]) -> tuple[float, float]:
-    """Where the way from a box's centre leaves the box."""
+    """Return the point where a line from a box's centre to `towards` leaves the box."""
     x, y = centre
     dx, dy = towards[0] - x, towards[1] - y
     share = min(BOX / 2 / abs(dx) if dx else 1e9, TALL / 2 / abs(dy) if dy else 1e9, 1.0)

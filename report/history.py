@@ -1,14 +1,14 @@
-"""A page with the picture of a history: what clients called and when, and the order that explains it, or why there is none.
+"""Render a history as an HTML page: the clients' operations, and a valid order or the reason why none exists.
 
-Prior art: Porcupine's visualisation (one object's operations in an SVG that is drawn whole; linearization points; the partial
-linearization under the pointer) and Jepsen's timeline.html (a box per operation).  Here one lane per client holds a bar per operation;
-the order found runs through the bars as a line, with the state after each; where there is none, the longest partial order ends at the
-operation that cannot be placed, and the side says of every operation that could have come next why it does not help.  For transactions
-the side has the cycle, and the bars the same arrows.  A canvas is drawn for what is in sight only, so size costs little: see
-`history_data.py`
-for the table, and `assets/lanes.js`, `chart.js` and `history.js` for the script.
+Prior art: Porcupine (one object's operations with linearization points) and Jepsen's timeline.html (a box per operation).  Here each client
+has a lane with one bar per operation.  A valid order is a line through the bars, with the state after each.  If there is none, the longest
+partial order ends at the operation that cannot be placed, and the sidebar explains why each candidate fails.  For transactions, the sidebar
+and the bars show the cycle.
 
-The page is a pure function of its input.  About 0.7 MB for 10,000 operations, and 60 kB for the rest.
+The canvas draws only the visible range, so large histories stay fast.  See `history_data.py` for the data, and `lanes.js`, `chart.js` and
+`history.js` in `assets/` for the script.
+
+The same input always gives the same page.  Size: about 60 kB plus 0.7 MB per 10,000 operations.
 """
 
 from __future__ import annotations
@@ -44,34 +44,40 @@ def history_html(
     counts: Sequence[tuple[str, int]] = (),
     expired: Expired = never,
 ) -> str:
-    """The page.
+    """Return the complete HTML page.
 
-    `events` are asked for incidents only; `operations` are drawn.  `parts` come with their orders
-    (`properties/linearizability/linearizations.py`), `initial` is
-    the state in which each begins; `anomalies` and `counts` are those of an analysis of transactions.  Once `expired` no more states
-    are told, which matters where each is as large as the history.
+    Args:
+        events: The history.  Only its incidents are used.
+        operations: The operations to draw.
+        title: The heading.
+        verdict: The verdict to show.
+        parts: The parts of the object with their orders (see `properties/linearizability/linearizations.py`).
+        initial: The initial state of each part.
+        anomalies: The anomalies from an analysis of transactions.
+        counts: The number of anomalies of each kind.
+        expired: When this returns True, further states are omitted.  That matters if each state is as large as the history.
     """
     evidence = verdict.evidence.operations if verdict is not None and verdict.evidence is not None else ()
     table = bars(events, operations, parts=parts, initial=initial, anomalies=anomalies, evidence=evidence, expired=expired)
     heading = clean(title, 200)
     by_id = {operation.id: operation for operation in operations}
     apart = verdict is not None and verdict.evidence is not None and any(one.lines == verdict.evidence.lines for one in anomalies)
-    told = _story(heading, operations, verdict, parts, apart=apart) + _anomalies(anomalies, counts, by_id)
+    told = _summary_html(heading, operations, verdict, parts, apart=apart) + _anomalies(anomalies, counts, by_id)
     side = f'<aside class="side"><div class="words">{told}<section class="why scripted" hidden></section></div>{_PANEL}</aside>'
-    stage = _stage(verdict, choice=len(parts) > 1 or bool(anomalies))
+    stage = _main_html(verdict, choice=len(parts) > 1 or bool(anomalies))
     return document(heading, "history.css", side + stage, table, _SCRIPTS)
 
 
 def history_fragment(page: str, height: int = 560) -> str:
-    """The page for a notebook cell of `height` pixels."""
+    """Wrap the page in an iframe of `height` pixels for a notebook cell."""
     return framed(page, height)
 
 
-# -- the side ---------------------------------------------------------------------------------------
+# -- sidebar ----------------------------------------------------------------------------------------
 
 
-def _story(heading: str, operations: Sequence[Operation], verdict: Verdict | None, parts: Sequence[Part], *, apart: bool) -> str:
-    """The verdict, in a sentence; its evidence, unless that stands `apart`; facts."""
+def _summary_html(heading: str, operations: Sequence[Operation], verdict: Verdict | None, parts: Sequence[Part], *, apart: bool) -> str:
+    """Return the verdict, its evidence and the statistics.  `apart` means that the evidence is shown with the anomalies instead."""
     badge = reason = ""
     if verdict is not None:
         first, *lines = verdict_lines(verdict)
@@ -79,7 +85,7 @@ def _story(heading: str, operations: Sequence[Operation], verdict: Verdict | Non
         reason = f'<p class="reason {verdict.status.value}">{safe(first)}</p>'
         if lines and not apart:
             rows = "".join(f"<li>{safe(line.strip())}</li>" for line in lines)
-            told = "" if any(part.orders for part in parts) else " open"  # the script tells of orders
+            told = "" if any(part.orders for part in parts) else " open"  # the script explains orders itself
             reason += f'<details class="evidence"{told}><summary>evidence in words</summary><ol>{rows}</ol></details>'
     ends = {outcome: sum(operation.outcome.value == outcome for operation in operations) for outcome in ("ok", "fail", "info")}
     told = ", ".join(f"{number:,} {outcome}" for outcome, number in ends.items() if number)
@@ -96,7 +102,7 @@ def _story(heading: str, operations: Sequence[Operation], verdict: Verdict | Non
 
 
 def _anomalies(anomalies: Sequence[Anomaly], counts: Sequence[tuple[str, int]], operations: dict[int, Operation]) -> str:
-    """Every anomaly that was kept: its figure, and in words."""
+    """Return a section with the figure and the description of each anomaly."""
     if not anomalies:
         return ""
     found = ", ".join(f"{kind} ({number:,})" if number > 1 else kind for kind, number in counts)
@@ -110,11 +116,11 @@ def _anomalies(anomalies: Sequence[Anomaly], counts: Sequence[tuple[str, int]], 
 
 
 _PANEL = (
-    '<section class="panel scripted" hidden><p class="hint">Point at an operation to see what it was, click it to keep it. Wheel: zoom; '
+    '<section class="panel scripted" hidden><p class="hint">Point at an operation for details, and click to select it. Wheel: zoom; '
     "drag: move. <kbd>?</kbd> explains marks and keys.</p></section>"
 )
 
-# -- the stage --------------------------------------------------------------------------------------
+# -- main area --------------------------------------------------------------------------------------
 
 _BUTTONS = (
     ("k", "\u2190", "previous in the order (k)"),
@@ -122,17 +128,17 @@ _BUTTONS = (
     ("-", "\u2212", "zoom out (-)"),
     ("+", "+", "zoom in (+)"),
     ("0", "fit", "everything (0)"),
-    ("t", "even", "even distances between events, or true to time (t)"),
-    ("l", "order", "show the order, or not (l)"),
+    ("t", "even", "space events evenly, or by time (t)"),
+    ("l", "order", "show or hide the order (l)"),
 )
 
 
-def _stage(verdict: Verdict | None, *, choice: bool) -> str:
-    """Buttons, with `choice` a list of what to show, and room for the picture."""
+def _main_html(verdict: Verdict | None, *, choice: bool) -> str:
+    """Return the toolbar and the canvas.  `choice` adds a menu of parts or anomalies."""
     bar = "".join(f'<button data-key="{key}" title="{title}">{face}</button>' for key, face, title in _BUTTONS)
     if verdict is not None and verdict.status is not Status.VALID:
         face = "violation" if verdict.status is Status.INVALID else "how far"
-        bar += f'<button data-key="v" class="go {verdict.status.value}" title="to where it ends (v)">{face}</button>'
+        bar += f'<button data-key="v" class="go {verdict.status.value}" title="go to the end of the order (v)">{face}</button>'
     if choice:
         bar += '<select aria-label="what is shown"></select>'
     search = '<input type="search" placeholder="value, process (/)" aria-label="search"><output></output>'
@@ -143,6 +149,6 @@ def _stage(verdict: Verdict | None, *, choice: bool) -> str:
             '<div class="chart" tabindex="0"><canvas role="img" aria-label="operations over time"></canvas></div>',
             '<div class="strip scripted" hidden><canvas></canvas><div></div></div>',
             f'{asset("history.html")}<div class="tip" hidden></div>',
-            "<noscript>A script draws the picture. Without one, killpoint check FILE tells the same in words.</noscript></main>",
+            "<noscript>A script draws the picture. Without one, killpoint check FILE prints the verdict.</noscript></main>",
         )
     )

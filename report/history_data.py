@@ -1,7 +1,7 @@
-"""The picture of a history as data: one compact table of everything that the page's script draws, says or searches.
+"""Encode a history as the compact table that the history page's script draws and searches.
 
-Operations are columns of integers in one flat list, about 30 bytes each; texts (arguments, results, states, reasons) are kept once.
-The rest of what the picture shows, moments of effect among them, the script derives.  Cost: a few microseconds per operation and state.
+Operations are integers in one flat list, about 30 bytes each.  Arguments, results, states and reasons are stored once.  The script derives
+everything else, including the linearization points.  Cost: a few microseconds per operation and state.
 """
 
 from __future__ import annotations
@@ -26,17 +26,23 @@ __all__ = ["Bars", "Drawn", "bars"]
 
 LONGEST, LONGEST_STATE = 160, 40
 LOOK = 64
-"""After how many states somebody looks at the clock."""
+"""The number of states between checks of the deadline."""
 CANDIDATES = 120
-"""How many of those that could come next are kept; where many clients gave up there may be thousands."""
+"""The most candidates for the next operation that are kept.  There can be thousands if many operations timed out."""
 CODES = {Outcome.OK: 0, Outcome.FAIL: 1, Outcome.INFO: 2}
 COLUMNS = 10
 
 
 class Drawn(msgspec.Struct):
-    """One order of a part: numbers of operations, each as a difference to the one before; the text of the state after each, -1 for
-    one that did not change; the number of the operation that cannot be placed, -1 if all were; the reasons, that operation's first, and
-    how many were left out."""
+    """One order of a part.
+
+    Attributes:
+        operations: The operation numbers, each as the difference from the previous one.
+        states: The text index of the state after each operation, or -1 if it is unchanged.
+        stuck: The operation that cannot be placed, or -1 if all were placed.
+        reasons: Each candidate with the text index of why it does not fit.  The stuck operation comes first.
+        more: The number of reasons that were left out.
+    """
 
     operations: list[int]
     states: list[int]
@@ -46,31 +52,32 @@ class Drawn(msgspec.Struct):
 
 
 class Bars(msgspec.Struct):
-    """What the script gets, as JSON.  Operations are known by their numbers, in the order of their invocations."""
+    """The JSON data for the script.  Operations are numbered in invocation order."""
 
     timed: bool
-    """False if the history came without times: then only its order can be drawn."""
+    """False if the history has no timestamps, so that only its order can be drawn."""
     processes: list[str]
     lanes: list[list[int]]
     texts: list[str]
     columns: list[int]
-    """For each operation: process, call, result (-1: none), outcome, part (-1: none), the event of its invocation as a difference to the
-    one before, how many events later it ended (-1: never), the microsecond of its invocation as a difference, how many later it ended or
-    was given up (-1: never), and its id as a difference."""
+    """Ten integers per operation: process, call, result, outcome, part, invocation index, events until completion, invocation time,
+    duration, and id.  The invocation index, invocation time and id are differences from the previous operation.  Times are microseconds,
+    and -1 means none.
+    """
     parts: list[tuple[str, str, str]]
-    """Name, status, and what was not done."""
+    """The name, status and note of each part."""
     initial: int
-    """The text of the state before everything; -1 if there is none."""
+    """The text index of the initial state, or -1."""
     orders: list[list[Drawn]]
-    """For each part."""
+    """The orders of each part."""
     bands: list[tuple[int, int, str]]
-    """From, to (-1: the end), in microseconds, and what."""
+    """The start, end and label of each incident.  Times are microseconds, and an end of -1 means the end of the history."""
     cycles: list[tuple[str, list[int], list[tuple[int, int, str, str]], list[int]]]
-    """Anomalies: the kind, operations, edges with what they are and why, and operations that show it."""
+    """For each anomaly: its kind, its operations, its edges with label and reason, and the other operations that prove it."""
     evidence: list[int]
-    """Operations that the verdict speaks of, the decisive one last."""
+    """The operations in the verdict's evidence, with the decisive one last."""
     origin: int
-    """The microsecond, in the history's own time, at which the times above begin."""
+    """The history's own timestamp, in microseconds, that the other times are relative to."""
     ended: int
 
 
@@ -84,7 +91,7 @@ def bars(
     evidence: Sequence[int] = (),
     expired: Expired = never,
 ) -> Bars:
-    """The table of these operations; `events` are asked for incidents only.  States that come after `expired` says so are left out."""
+    """Encode the operations, and the incidents in `events`.  States are omitted once `expired` returns True."""
     operations = sorted(operations, key=lambda one: one.invoked)
     events = [event for event in events if not isinstance(event, Invoke)]
     bands = bands_of(events)
@@ -96,8 +103,8 @@ def bars(
     begin = min(moments, default=0.0)
     processes = {process: place for place, process in enumerate(dict.fromkeys(one.process for one in operations))}
     stuck = [order.stuck.id for part in parts for order in part.orders[:1] if order.stuck is not None]
-    spoken = {*evidence, *stuck, *(identity for anomaly in anomalies for identity in anomaly.operations)}
-    told = {one.process for one in operations if one.id in spoken}
+    mentioned = {*evidence, *stuck, *(identity for anomaly in anomalies for identity in anomaly.operations)}
+    told = {one.process for one in operations if one.id in mentioned}
     told = told if len(told) <= MANY else set()
     return Bars(
         timed=max(moments, default=0.0) > begin and (timed(operations) or not operations),
@@ -106,7 +113,7 @@ def bars(
         columns=_columns(operations, processes, part_of, texts, begin),
         parts=[(clean(render(part.name), 60) if part.name is not None else "", part.status.value, clean(part.note, 300)) for part in parts],
         initial=texts.number(_state(initial)) if parts else -1,
-        orders=[[_drawn(order, number, texts, expired, part.status) for order in part.orders] for part in parts],
+        orders=[[_encode_order(order, number, texts, expired, part.status) for order in part.orders] for part in parts],
         bands=[(_micro(left - begin), -1 if right is None else _micro(right - begin), what) for left, right, what in bands],
         cycles=[_cycle(anomaly, number) for anomaly in anomalies],
         origin=_micro(begin),
@@ -117,7 +124,7 @@ def bars(
 
 
 class _Texts:
-    """Texts, each kept once."""
+    """A table of distinct strings."""
 
     def __init__(self) -> None:
         self.known: dict[str, int] = {}
@@ -127,7 +134,7 @@ class _Texts:
 
 
 def _micro(seconds: float) -> int:
-    # Thirty thousand years are enough for any clock that went wrong.
+    # Clamp to about 30,000 years, in case a clock was wrong.
     return round(max(min(seconds, 1e12), -1e12) * 1e6)
 
 
@@ -140,12 +147,12 @@ def _columns(
     for one in operations:
         called = _micro(one.invoked_at - begin)
         took = -1 if one.completed_at is None else max(_micro(one.completed_at - begin) - called, 0)
-        said = _result(one, finds=one.function in finding)
+        result_label = _result(one, finds=one.function in finding)
         rows.append(
             (
                 processes[one.process],
-                texts.number(_called(one)),
-                texts.number(said) if said else -1,
+                texts.number(_format_call(one)),
+                texts.number(result_label) if result_label else -1,
                 CODES[one.outcome],
                 part_of.get(one.id, -1),
                 one.invoked - event,
@@ -159,14 +166,14 @@ def _columns(
     return [*chain.from_iterable(rows)]
 
 
-def _called(operation: Operation) -> str:
-    """`write(3)`; of a transaction what it did, as far as that is known."""
+def _format_call(operation: Operation) -> str:
+    """Format a call, such as `write(3)`.  For a transaction, list its known reads and writes."""
     micro = deeds(operation) if operation.function == "txn" else []
     return clean(", ".join(micro) if micro else call_text(operation.function, operation.argument), LONGEST)
 
 
 def _result(operation: Operation, *, finds: bool) -> str:
-    """What came of it: what was found, or why nobody knows; nothing where it was just ok, or where the call says it."""
+    """Format the result or the error of an operation.  Return an empty string for a plain `ok` and for a transaction's reads."""
     if operation.outcome is not Outcome.OK:
         word = "fail" if operation.outcome is Outcome.FAIL else "unknown"
         return clean(f"{word} ({operation.error})" if operation.error else word, LONGEST)
@@ -178,7 +185,7 @@ def _result(operation: Operation, *, finds: bool) -> str:
 
 
 def _state(state: State) -> str:
-    """A state in a few words; of a large set only its size, since writing it out takes as long as it is large."""
+    """Format a state briefly.  A large set is shown by its size, because formatting it would take linear time."""
     if isinstance(state, frozenset):
         if len(state) > 8:
             return f"{len(state):,} elements"
@@ -187,9 +194,9 @@ def _state(state: State) -> str:
     return clean(text, LONGEST_STATE) if len(text) <= LONGEST_STATE else f"{clean(text[: LONGEST_STATE - 22])} ... {clean(text[-17:])}"
 
 
-def _drawn(order: Order, number: dict[int, int], texts: _Texts, expired: Expired, status: Status) -> Drawn:
+def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: Expired, status: Status) -> Drawn:
     places = [number[operation.id] for operation in order.operations]
-    # Those that returned matter more than those of which nobody knows.
+    # Completed operations matter more than pending ones.
     reasons = [*order.reasons[:1], *sorted(order.reasons[1:], key=lambda reason: reason[0].pending)]
     if status is Status.UNKNOWN:  # another order may place it
         reasons = [(operation, why.replace("cannot be placed", "does not fit here", 1)) for operation, why in reasons]

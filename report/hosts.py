@@ -1,8 +1,8 @@
-"""What is known of each host as a trace goes by: up or down, its role, who it is cut off from; and for how long.
+"""Track the state of each host through a trace: whether it is up, its role, and its partitions.
 
-One fold over the events serves the table of host states at a moment (`states_at`) and the colouring of lanes (`spans`), so the
-picture and the words cannot disagree.  Only what hosts observed of themselves and what the world did to them enters.  Partitions
-concern several hosts at once, so `cuts` tells them apart from lanes: who was inside, who outside, and what no longer got through.
+The table of host states (`states_at`) and the colouring of lanes (`spans`) use the same fold over the events, so they agree.  It uses only
+the hosts' own observations and the effects of faults.  A partition concerns several hosts, so `cuts` reports partitions separately, with
+their two sides and their direction.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from .formatting import link_pairs, value_text
 __all__ = ["TERMS", "Cut", "HostState", "Span", "cuts", "spans", "states_at"]
 
 TERMS = ("term", "view", "epoch", "ballot")
-"""Names under which protocols observe the number of a leadership."""
+"""The names under which protocols report a leadership term."""
 
 
 class HostState(msgspec.Struct):
-    """One host at a moment.  `status` is up, down, paused, crashed, exited or absent (not yet started).
+    """The state of one host at one time.  `status` is up, down, paused, crashed, exited or absent (not yet started).
 
-    `observed` merges what the present incarnation has observed; `cut_to` and `cut_from` count the cuts on the links to, and
-    from, each peer: a link works again when every fault that cut it has ended.
+    `observed` merges the observations of the current incarnation.  `cut_to` and `cut_from` count the active cuts on the links to and from
+    each peer.  A link works again when its count is zero.
     """
 
     host: str
@@ -37,17 +37,17 @@ class HostState(msgspec.Struct):
 
     @property
     def role(self) -> str:
-        """What it last observed as its role; empty if it did not."""
+        """The last observed role, or an empty string."""
         return value_text(self.observed.get("role", ""), 24)
 
     @property
     def term(self) -> str:
-        """What it last observed as its term, or view, epoch, ballot, by that name: `term 3`, `view (3, 'a')`; empty if it did not."""
+        """The last observed term, view, epoch or ballot with its name, such as `term 3`, or an empty string."""
         return next((f"{key} {value_text(self.observed[key], 24)}" for key in TERMS if key in self.observed), "")
 
     @property
     def cut(self) -> str:
-        """Who it is cut off from, in words; empty if from nobody."""
+        """A description of the host's cut links, or an empty string."""
         both = [peer for peer in self.cut_to if peer in self.cut_from]
         to = [peer for peer in self.cut_to if peer not in self.cut_from]
         back = [peer for peer in self.cut_from if peer not in self.cut_to]
@@ -56,7 +56,7 @@ class HostState(msgspec.Struct):
         return f"cut {words}" if words else ""
 
     def describe(self) -> str:
-        """`up  incarnation 2  role=leader term=3`, without the host's name."""
+        """Describe the state without the host's name: `up  incarnation 2  role=leader  term=3`."""
         words = [self.status, *([f"incarnation {self.incarnation}"] if self.incarnation > 1 else [])]
         words += [f"{key}={value_text(value, 80)}" for key, value in self.observed.items()]
         return "  ".join([*words, *([self.cut] if self.cut else [])])
@@ -67,7 +67,7 @@ _STATUS |= {"crash": "crashed", "exit": "exited"}
 
 
 class _Fold:
-    """The hosts' states, as far as events were applied."""
+    """The states of all hosts after the events applied so far."""
 
     def __init__(self, hosts: Iterable[str]) -> None:
         self.states = {host: HostState(host) for host in hosts}
@@ -76,7 +76,7 @@ class _Fold:
         return self.states.setdefault(host, HostState(host))
 
     def apply(self, event: TraceEvent) -> list[HostState]:
-        """Take the next event; the states that it may have changed."""
+        """Apply the next event, and return the states that it may have changed."""
         if event.kind in ("cut", "heal"):
             return self._links(event)
         if event.kind == "calm":
@@ -114,7 +114,7 @@ class _Fold:
 
 
 def states_at(events: Iterable[TraceEvent], hosts: Iterable[str], at: float) -> dict[str, HostState]:
-    """The state of every host after all events up to and including time `at` (virtual seconds).  Cost: one pass."""
+    """Return the state of every host after all events up to and including virtual time `at`.  Cost: one pass."""
     fold = _Fold(hosts)
     for event in events:
         if event.time > at:
@@ -124,10 +124,10 @@ def states_at(events: Iterable[TraceEvent], hosts: Iterable[str], at: float) -> 
 
 
 class Span(msgspec.Struct, frozen=True):
-    """A stretch of one lane, from the event at position `top` to the one at position `bottom` (their number: to the end).
+    """A section of one lane, from event position `top` to `bottom`.  `bottom` is the number of events if it lasts to the end.
 
-    `kind` is `role` (alive; `role` and `term` say what it took itself for), `down` or `paused`; `label` says it in a word.  A term
-    comes with its name: `term 3`, `view 7`.
+    `kind` is `role` (running, with the observed `role` and `term`), `down` or `paused`, and `label` is its caption.  A term includes its
+    name: `term 3`, `view 7`.
     """
 
     host: str
@@ -140,7 +140,7 @@ class Span(msgspec.Struct, frozen=True):
 
 
 def spans(events: Sequence[TraceEvent], hosts: Iterable[str]) -> list[Span]:
-    """The spans of all lanes, in the order in which they end.  Cost: one pass."""
+    """Return the spans of all lanes, in the order in which they end.  Cost: one pass."""
     fold = _Fold(hosts)
     found: list[Span] = []
     current: dict[tuple[str, str], Span] = {}
@@ -166,7 +166,7 @@ def spans(events: Sequence[TraceEvent], hosts: Iterable[str]) -> list[Span]:
 
 
 def _tracks(state: HostState, top: int) -> list[tuple[str, Span | None]]:
-    """What each of a lane's tracks shows for this state."""
+    """Return the spans that this state starts on a lane's two tracks: its role, and whether it is down or paused."""
     host = state.host
     alive = state.status in ("up", "paused")
     role = Span(host, "role", top, top, role=state.role, term=state.term) if alive else None
@@ -179,8 +179,10 @@ def _tracks(state: HostState, top: int) -> list[tuple[str, Span | None]]:
 
 
 class Cut(msgspec.Struct, frozen=True):
-    """A partition, from the event at position `top` to the one at position `bottom`: no message crosses between `inside`, the
-    part that was cut off, and `outside`; or only none outwards (`way` is `out`) or none inwards (`in`)."""
+    """A partition between `inside` (the isolated hosts) and `outside`, from event position `top` to `bottom`.
+
+    `way` is the blocked direction: `both`, `out` (from inside) or `in` (to inside).
+    """
 
     top: int
     bottom: int
@@ -189,7 +191,7 @@ class Cut(msgspec.Struct, frozen=True):
     way: str
 
     def describe(self) -> str:
-        """`nothing from n1 reaches n2 n3`, `no messages between n1 and n2 n3`."""
+        """Describe the partition: `nothing from n1 reaches n2 n3`, or `no messages between n1 and n2 n3`."""
         inside, outside = " ".join(self.inside), " ".join(self.outside)
         if self.way == "both":
             return f"no messages between {inside} and {outside}"
@@ -197,7 +199,7 @@ class Cut(msgspec.Struct, frozen=True):
 
 
 def cuts(events: Sequence[TraceEvent]) -> list[Cut]:
-    """The partitions of a trace, in the order in which they begin.  A cut without links is none."""
+    """Return the partitions of a trace, in the order in which they start.  A cut without links is ignored."""
     found: list[Cut] = []
     links: list[list[tuple[str, str]]] = []
     for place, event in enumerate(events):
@@ -215,8 +217,10 @@ def cuts(events: Sequence[TraceEvent]) -> list[Cut]:
 
 
 def _cut(top: int, bottom: int, pairs: Sequence[tuple[str, str]], named: Value) -> Cut:
-    """Sides and direction from the links; whoever is not named as inside is outside.  Where nobody is named, the hosts that
-    share the first sender's peers are one side, and the smaller side is inside."""
+    """Derive a partition's sides and direction from its links.  Hosts that are not `named` as inside are outside.
+
+    If none is named, the hosts with the same peers as the first sender form one side, and the smaller side is inside.
+    """
     hosts = list(dict.fromkeys(name for pair in pairs for name in pair))
     inside = [name for name in hosts if isinstance(named, (tuple, list)) and name in named]
     if not inside:

@@ -1,12 +1,12 @@
-"""Which processes share a lane: those that are one client under several names, and where there are hundreds, those that took turns.
+"""Assign the processes of a history to the lanes of its diagram.
 
-A process is spent once an operation of it ended `info`, and its client goes on under another name: `c1.2` after `c1` in a simulation,
-`4/2` after `4` where a file used a number again, and in Jepsen's logs a number that is higher by the number of clients.  One wants to see
-one lane for one client, so names that say so share a lane; the number of clients is the smallest one by which every higher number differs
-from one that was spent before.  Beyond `MANY` lanes a new process takes over the lane of one that has ended for good,
-but for those that people are told of.
+A process is retired after an operation ends `info`, and its client continues under a new name.  A simulation uses `c1.2` after `c1`, and a
+reader uses `4/2` after `4` when a file reuses a number.  Jepsen adds the number of clients to the process number.  All names of one client
+share a lane.  For Jepsen, the number of clients is inferred as the smallest offset that maps every higher number to a retired one.
 
-Cost: n log n for n processes, after one pass over the operations.
+Beyond `MANY` lanes, a new process reuses the lane of one that has finished.  Processes that the verdict mentions keep their own lanes.
+
+Cost: one pass over the operations, then O(n log n) for n processes.
 """
 
 from __future__ import annotations
@@ -21,25 +21,25 @@ from ..properties.history import Operation
 __all__ = ["MANY", "lanes_of"]
 
 MANY = 24
-"""More lanes than these are too low for words."""
+"""The number of lanes above which they are too thin for labels."""
 
 _SUFFIXED = re.compile(r"(.+?)[./]\d+")
 
 
 def lanes_of(operations: Sequence[Operation], told: AbstractSet[str] = frozenset()) -> list[list[str]]:
-    """The names of the processes on each lane, lanes and names in the order of their first operations, numbers in that of numbers.
+    """Return the process names on each lane.  Lanes are sorted by name, and the names on a lane by their first operation.
 
-    `operations` are in the order of their invocations.  A process that is `told` of shares its lane with other names of its client only.
+    `operations` must be in invocation order.  A process in `told` shares its lane only with other names of the same client.
     """
     first: dict[str, Operation] = {}
     last: dict[str, Operation] = {}
     for operation in operations:
         first.setdefault(operation.process, operation)
         last[operation.process] = operation
-    renamed = _renamed(first, last)
+    renamed = _earlier_names(first, last)
     lanes: list[list[str]] = []
     home: dict[str, int] = {}
-    ending: list[tuple[int, int]] = []  # lanes that will be free: when, and which
+    ending: list[tuple[int, int]] = []  # a heap of (index at which a lane becomes free, lane)
     free: list[int] = []
     for process, operation in first.items():
         while ending and ending[0][0] <= operation.invoked:
@@ -58,8 +58,8 @@ def lanes_of(operations: Sequence[Operation], told: AbstractSet[str] = frozenset
     return sorted(lanes, key=_by_name)
 
 
-def _renamed(first: Mapping[str, Operation], last: Mapping[str, Operation]) -> dict[str, str]:
-    """The earlier name of each process that has one: the same without a suffix, or lower by the number of clients."""
+def _earlier_names(first: Mapping[str, Operation], last: Mapping[str, Operation]) -> dict[str, str]:
+    """Map each renamed process to its earlier name: the name without the suffix, or the number minus the number of clients."""
     found = {name: suffixed[1] for name in first if (suffixed := _SUFFIXED.fullmatch(name)) and suffixed[1] in first}
     numbers = sorted(int(name) for name in first if name.isdecimal() and name == str(int(name)))
 
@@ -67,11 +67,12 @@ def _renamed(first: Mapping[str, Operation], last: Mapping[str, Operation]) -> d
         before, now = last.get(str(earlier)), first[str(number)]
         if before is None or not before.pending or before.invoked >= now.invoked:
             return False
-        return before.completed_at is not None and before.completed_at <= now.invoked_at  # who has not given up yet is somebody else
+        # a process that is still waiting is another client
+        return before.completed_at is not None and before.completed_at <= now.invoked_at
 
-    spent = [number for number in numbers if last[str(number)].pending]
+    retired = [number for number in numbers if last[str(number)].pending]
     lowest = next((number for place, number in enumerate(numbers) if number != place), len(numbers))
-    for clients in range(1, lowest + 1) if spent else ():
+    for clients in range(1, lowest + 1) if retired else ():
         later = [number for number in numbers if number >= clients]
         if all(succeeds(number, number - clients) for number in later):
             return found | {str(number): str(number - clients) for number in later}
@@ -79,7 +80,7 @@ def _renamed(first: Mapping[str, Operation], last: Mapping[str, Operation]) -> d
 
 
 def _by_name(lane: Sequence[str]) -> tuple[bool, int, str]:
-    """Numbers as numbers, and then names, those with numbers in them by these."""
+    """Return a sort key that puts numeric names first, and orders all names by the first number in them."""
     name = lane[0]
     digits = re.search(r"\d{1,18}", name)
     return (not name.isdecimal(), int(digits[0]) if digits else 0, name)

@@ -1,15 +1,13 @@
-"""Where things stand in a space-time diagram: who has a lane, and a time axis downwards that breathes.
+"""Lay out a space-time diagram: choose the lanes, and place events on a compressed vertical time axis.
 
-A cluster is idle for 40 ms and then does thirty things in five.  On a linear axis (Jepsen's timeline) one is unreadable or the
-other is endless; with one row per event (ShiViz) time is gone.  Here the height of a gap is the square root of its length, so
-bursts open up, pauses fold, and order and rough proportion survive; ticks say the real time.
+A cluster may be idle for 40 ms and then do thirty things in 5 ms.  A linear axis (as in Jepsen's timeline) cannot show both, and one row
+per event (as in ShiViz) loses time.  Here the height of a gap is proportional to the square root of its duration.  Bursts expand and idle
+periods shrink, while ticks show the actual time.
 
-Events that share an instant (a simulated disk may take no time at all) are spread over a few pixels in causal order: a row
-below the host's previous event and below the event that caused them, except that one host's consecutive sends share a row and
-leave as a fan.  So every arrow and every program order points down.
+Events at the same instant are spread over a few pixels in causal order.  Each is one row below its cause and below its host's previous
+event, so every arrow points down.  Consecutive sends of one host share a row.
 
-How far apart the lanes stand depends on the window, and so is left to the page's script; so are zooming, which is proportional, and
-folding of stretches in which nothing worth seeing happens.
+The page's script spaces the lanes to fit the window.  It also zooms, and folds periods without notable events.
 
 Cost: one pass over the events.  Heights are in pixels.
 """
@@ -30,10 +28,10 @@ TOP = 26.0
 ROW = 4.0
 """Height of one causal step within an instant."""
 LABEL = 13.0
-"""Least distance of two texts under each other."""
+"""The least vertical distance between two labels."""
 _ROWS_PER_INSTANT = 30
 _STRETCH = ((200, 15.0), (12_000, 9.0))
-"""Pixels per square root of a millisecond, for traces of at most so many events; longer ones get 5."""
+"""Pairs of (most events, pixels per square root of a millisecond).  Longer traces get 5 pixels."""
 _STEPLESS = frozenset({"observe", "log", "drop", "strike", "cut", "heal", "calm"})
 _LABELLED = frozenset({"invoke", "complete", "kill", "power-loss", "restart", "crash", "pause", "resume"})
 
@@ -46,7 +44,7 @@ class Lane(msgspec.Struct, frozen=True):
 
 
 class Layout(msgspec.Struct, frozen=True):
-    """Where everything stands: `y` has one entry per event, `height` is where the run ends."""
+    """The positions in a diagram.  `y` has one entry per event, and `height` is the total height."""
 
     lanes: tuple[Lane, ...]
     y: tuple[float, ...]
@@ -54,9 +52,9 @@ class Layout(msgspec.Struct, frozen=True):
 
 
 def arrange(events: Sequence[TraceEvent], hosts: Sequence[str], ended: float) -> Layout:
-    """Place the events of a trace up to `ended` (virtual seconds); `hosts` gives the order of the lanes.
+    """Place the events of a trace up to `ended` (virtual seconds).  `hosts` gives the order of the lanes.
 
-    A host that did nothing but start has no lane.
+    A host whose only event is its start gets no lane.
     """
     y, end = _place(events, ended)
     return Layout(tuple(_lanes(events, hosts)), tuple(y), height=round(end + 30, 1))
@@ -70,7 +68,7 @@ def _lanes(events: Sequence[TraceEvent], hosts: Sequence[str]) -> Iterator[Lane]
 
 
 def _ranks(instant: Sequence[tuple[int, TraceEvent]]) -> dict[int, int]:
-    """The row of each event of one instant, by event index."""
+    """Return the row of each event of one instant, by event index."""
     rank: dict[int, int] = {}
     latest: dict[str | None, tuple[int, str]] = {}
     for _, event in instant:
@@ -85,7 +83,7 @@ def _ranks(instant: Sequence[tuple[int, TraceEvent]]) -> dict[int, int]:
 
 
 def _place(events: Sequence[TraceEvent], ended: float) -> tuple[list[float], float]:
-    """The y of each event, and where the run ends."""
+    """Return the y of each event, and the y of the end of the run."""
     stretch = next((pixels for most, pixels in _STRETCH if len(events) <= most), 5.0)
     y: list[float] = []
     before, bottom = 0.0, TOP
@@ -106,10 +104,10 @@ def _place(events: Sequence[TraceEvent], ended: float) -> tuple[list[float], flo
 
 
 def _gap(length: float, stretch: float) -> float:
-    """Height of a gap of `length` seconds."""
+    """Return the height of a gap of `length` seconds."""
     return min(max(stretch * sqrt(length * 1000.0), 1.5), 180.0) if length > 0 else 0.0
 
 
 def _column(event: TraceEvent) -> str:
-    """Where the event's text stands: texts of one column must not overlap."""
+    """Return the column of an event's label.  Labels in one column must not overlap."""
     return "" if event.kind == "strike" or event.host is None else event.host

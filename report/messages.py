@@ -1,15 +1,14 @@
-"""The messages of a trace, as arrows: where each begins and ends, of what type it is, and whether it is routine.
+"""Turn the messages of a trace into arrows, and classify each as routine or irregular.
 
-A message between two hosts of the system is **routine** if it says what the previous message on the same link said, but for
-one number, which may be a counter of rounds, though not a term, and if its sender has heard from no client in between:
-heartbeats, their replies, and idle polling.  No knowledge of any protocol is needed, and the picture can dim most of the ink and
-fold what is nothing else, without hiding what changes.
+A message between two hosts of the system is *routine* if it repeats the previous message on its link and the sender has heard from no
+client since.  One integer may differ, unless it is a term.  This finds heartbeats, their replies and idle polling without knowing the
+protocol, so the diagram can dim and fold them.
 
-A delivery is **irregular** if it is a second copy, if its receiver was paused between the send and the delivery, or if it is late.  A
-message is late if a message that was sent after it on the same link arrived first, or if its flight took far longer than is usual in
-the run.  What such a message says may be routine, but when it arrives is not, and many bugs depend on exactly that.
+A delivery is *irregular* if it is a duplicate, if the receiver was paused during its flight, or if it is late.  Late means that a later
+message on the same link arrived first, or that the flight took far longer than usual for the run.  A routine message can be delivered
+irregularly, and many bugs depend on that.
 
-A body that says nothing of its type (a number, a tuple of values) is called a reply to the last message the other way that did.
+A body without a type name, such as a number, is labelled as the reply to the last named message in the opposite direction.
 """
 
 from __future__ import annotations
@@ -31,15 +30,19 @@ __all__ = ["Arrow", "arrows", "message_types"]
 _DEVIATIONS = 10
 """A flight is late if it exceeds the median of the run by this many median absolute deviations."""
 _SLOW = 20 * LATENCY
-"""A median above this many seconds is the effect of a fault, and does not make slow flights usual."""
+"""The cap on the median flight time, in seconds.  A higher median is caused by a fault and must not make slow flights look normal."""
 
 
 class Arrow(msgspec.Struct, frozen=True):
     """One flight of one message.
 
-    `start` and `end` are positions in the sequence of events; `end` is None while it is in the air.  `why` says why it was
-    dropped, else it is empty.  `copy` is True for the second and later deliveries of one send.  `irregular` says how the delivery
-    was irregular, for example `late: 0.4 s after it was sent`, or is empty.  `routine` depends only on what the message says.
+    Attributes:
+        start: The position of the send in the events.
+        end: The position of the delivery or drop, or None if the message is still in flight.
+        routine: Whether the content is routine.  The timing does not affect this.
+        copy: True for the second and later deliveries of one send.
+        why: The reason why the message was dropped, or an empty string.
+        irregular: A description such as `late: 0.4 s after it was sent`, or an empty string.
     """
 
     start: int
@@ -54,7 +57,7 @@ class Arrow(msgspec.Struct, frozen=True):
 
 
 def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
-    """All flights, in the order of their sends.  Cost: one pass, one comparison of bodies per message."""
+    """Return all flights in send order.  Cost: one pass, with one comparison of bodies per message."""
     position = {event.index: place for place, event in enumerate(events)}
     ends: dict[int, list[int]] = {}
     for place, event in enumerate(events):
@@ -97,7 +100,7 @@ def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, i
         if event.kind == "deliver" and event.cause is not None and event.cause in position
     }
     flights = {place: events[place].time - events[start].time for place, start in sends.items()}
-    # Noise stops with the calm phase, so the flights after it would make ordinary jitter look late.
+    # Noise stops in the recovery phase, so its flights would make ordinary jitter look late.
     calm = next((place for place, event in enumerate(events) if event.kind == "calm"), len(events))
     remote = [place for place, start in sends.items() if events[place].host != events[start].host]
     late_after = _late_after([flights[place] for place in [place for place in remote if place < calm] or remote])
@@ -141,7 +144,7 @@ def _late_after(flights: Sequence[float]) -> float:
 
 
 def _repeats(before: Value, body: Value) -> bool:
-    """True if both say the same, but for at most one integer that is not a term."""
+    """Return True if the bodies are equal, except for at most one integer that is not a term."""
     if type(before) is not type(body) or before == body:
         return before == body
     if isinstance(body, msgspec.Struct):
@@ -155,6 +158,6 @@ def _repeats(before: Value, body: Value) -> bool:
 
 
 def message_types(flights: Sequence[Arrow]) -> list[tuple[str, int]]:
-    """Types of messages and how many of each, the rarest first: those are the ones that stand out."""
+    """Return each message type with its count, rarest first."""
     counts = Counter(arrow.type for arrow in flights if not arrow.copy)
     return sorted(counts.items(), key=lambda item: (item[1], item[0]))

@@ -1,15 +1,14 @@
-"""A page with the space-time diagram of a run: one file, no network, no dependencies.
+"""Render the space-time diagram of a run as one self-contained HTML page.
 
-Prior art: Lamport's diagrams; ShiViz (order without time, a log line per event); Maelstrom's messages.svg (static); Jepsen's
-timeline.html (operations without messages); Porcupine's visualisation (one object's operations).  Here hosts, clients, messages,
-disks, faults, roles and the verdict share one picture, and the verdict stands in it: numbers at what it speaks of, a card where
-it fell, its causal past in full colour.
+Prior art: Lamport's diagrams, ShiViz (order without time), Maelstrom's messages.svg (static), Jepsen's timeline.html (operations without
+messages) and Porcupine (one object's operations).  This page combines hosts, clients, messages, disks, faults and roles.  It also numbers
+the verdict's evidence, shows a card at the violation, and highlights its causal past.
 
-The page holds words as HTML (verdict, schedule, legend), which are there without a script, the run as a compact table
-(`spacetime_data.py`), and a plain script that draws the table for the window it finds itself in.
+The verdict, schedule and legend are plain HTML and need no script.  The run is a compact JSON table (`spacetime_data.py`), which a script
+draws to fit the window.
 
-The page is a pure function of the record: same record, same bytes.  Nothing of a run is ever markup: texts are escaped, the table
-is JSON without a `<`, and the script builds what it shows from text nodes.  About 50 bytes per message, and 75 kB for the rest.
+The same record always gives the same bytes.  Data from the run never becomes markup (see `page.py`).  Size: about 75 kB plus 50 bytes per
+message.
 """
 
 from __future__ import annotations
@@ -48,14 +47,14 @@ _SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page
 
 
 class MissingTraceError(ValueError):
-    """The record was made while exploring, so it has no trace to draw; replay its schedule with the full trace."""
+    """The record has no trace, because it was made while exploring.  Replay its schedule with the full trace."""
 
 
 def spacetime_html(record: Record, *, title: str | None = None, until: float | None = None) -> str:
-    """The diagram as a complete HTML page; `until` (virtual seconds) leaves out what came later.
+    """Return the diagram as a complete HTML page.  Events after `until` (virtual seconds) are left out.
 
     Raises:
-        MissingTraceError: the record has no trace.
+        MissingTraceError: The record has no trace.
     """
     if record.trace is None:
         raise MissingTraceError(
@@ -68,16 +67,16 @@ def spacetime_html(record: Record, *, title: str | None = None, until: float | N
     heading = clean(title or _title(record), 200)
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
-    side = f"{_story(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
-    body = f'<aside class="side">{side}</aside>{_stage(record, layout, items, decisive)}'
+    side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
+    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
 def spacetime_fragment(record: Record, *, title: str | None = None, until: float | None = None, height: int = 640) -> str:
-    """The same page for a notebook cell of `height` pixels: an isolated frame, so that many can live in one notebook.
+    """Return the diagram as an iframe of `height` pixels for a notebook cell.
 
     Raises:
-        MissingTraceError: the record has no trace.
+        MissingTraceError: The record has no trace.
     """
     return framed(spacetime_html(record, title=title, until=until), height)
 
@@ -87,27 +86,27 @@ def _title(record: Record) -> str:
     return f"{record.schedule.scenario}{mutant}, seed {record.schedule.seed}"
 
 
-# -- the side ---------------------------------------------------------------------------------------
+# -- sidebar ----------------------------------------------------------------------------------------
 
 
-def _story(record: Record, heading: str, items: Sequence[Item], decisive: Item | None) -> str:
-    """Verdicts, schedule, facts."""
+def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive: Item | None) -> str:
+    """Return the top of the sidebar: the verdicts, the schedule and the statistics."""
     worst = record.status
     verdicts = sorted(record.verdicts, key=lambda verdict: [Status.INVALID, Status.UNKNOWN, Status.VALID].index(verdict.status))
     failed = [verdict for verdict in verdicts if verdict.status is worst is not Status.VALID]
-    told = "".join(_verdict(verdict, record, items if verdict == record.failure else (), decisive) for verdict in failed)
+    failures = "".join(_verdict(verdict, record, items if verdict == record.failure else (), decisive) for verdict in failed)
     others = _names("Holds", verdicts, Status.VALID)
     if worst is Status.INVALID:
         others += _names("Undecided, as the run stopped here", verdicts, Status.UNKNOWN)
     badge = f'<span class="badge {worst.value}">{worst.value}</span>'
     return (
-        f'<header class="story"><h1>{safe(heading)}</h1><p>{badge}</p>{told}'
-        f'<h2>Schedule</h2>{_plan(record)}{others}<p class="facts">{safe(clean(_facts(record)))}</p></header>'
+        f'<header class="story"><h1>{safe(heading)}</h1><p>{badge}</p>{failures}'
+        f'<h2>Schedule</h2>{_schedule_html(record)}{others}<p class="facts">{safe(clean(_facts(record)))}</p></header>'
     )
 
 
 def _facts(record: Record) -> str:
-    """How much it was.  A run on real processes is measured in seconds, has no digest, and nobody counts its disk operations."""
+    """Describe the size of the run.  A real run has no digest and no count of disk operations."""
     counts, schedule = record.statistics, record.schedule
     messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
     if not record.digest:
@@ -123,13 +122,13 @@ def _names(heading: str, verdicts: Sequence[Verdict], status: Status) -> str:
 
 
 def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: Item | None) -> str:
-    """The verdict as a sentence, and what it rests on; lines about something in the picture have its number and lead to it."""
+    """Return the verdict and its evidence as HTML.  A line about an event in the diagram gets its number and links to it."""
     first, *rest = verdict_lines(verdict, record.history)
     lines = [sub(" {2,}", "  ", line.strip()) for line in rest]
     numbers = {id(item): number for number, item in enumerate(items, 1)}
-    spoken = _match(lines, items)
-    rows = [_evidence_row(line, spoken.get(place), numbers, decisive) for place, line in enumerate(lines)]
-    left = [item for item in items if item not in spoken.values()]
+    matched = _match(lines, items)
+    rows = [_evidence_row(line, matched.get(place), numbers, decisive) for place, line in enumerate(lines)]
+    left = [item for item in items if item not in matched.values()]
     rows += [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
     evidence = f'<ol class="evidence">{"".join(rows)}</ol>' if rows else ""
     return f'<p class="reason {verdict.status.value}">{safe(first)}</p>{evidence}'
@@ -143,19 +142,22 @@ def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisiv
 
 
 def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
-    """Which line, by position, is about which item: it begins like the operation, or names the event's host and its index or
-    time; failing that, the last line left that names the host at all."""
+    """Map the positions of evidence lines to the items that they describe.
+
+    A line matches if it starts with the operation, or names the event's host with its index or time.  An unmatched event falls back to the
+    last free line that names its host.
+    """
     found: dict[int, Item] = {}
     for exactly in (True, False):
         for item in (item for item in items if item not in found.values()):
             free = (place for place in reversed(range(len(lines))) if place not in found)
-            place = next((place for place in free if _speaks_of(lines[place], item, exactly)), None)
+            place = next((place for place in free if _describes(lines[place], item, exactly)), None)
             if place is not None:
                 found[place] = item
     return found
 
 
-def _speaks_of(line: str, item: Item, exactly: bool) -> bool:
+def _describes(line: str, item: Item, exactly: bool) -> bool:
     if item.operation is not None:
         called = f"{item.operation.process} {item.operation.function}("
         return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and tells(line, item.operation.invoked_at))
@@ -170,8 +172,8 @@ def _item_line(item: Item) -> str:
     return clean(f"{seconds(item.event.time)}  {item.event.host or ''} {item.event.kind} {event_text(item.event)}", 120)
 
 
-def _plan(record: Record) -> str:
-    """The schedule as a table; a row leads to where its fault struck."""
+def _schedule_html(record: Record) -> str:
+    """Return the schedule as an HTML table.  Each row links to its event in the diagram."""
     strikes: dict[int, Strike] = {strike.action: strike for strike in record.strikes}
     invocations = {(event.time, event.host): event.index for event in record.trace or () if event.kind == "invoke"}
     rows = []
@@ -197,13 +199,14 @@ def _plan(record: Record) -> str:
 
 
 _PANEL = (
-    '<section class="panel scripted" hidden><p class="hint">Point at anything to see what it was. Click it to see its <b>causal '
-    "past</b>: what can have had a part in it. Drag to move, Ctrl and wheel to zoom. <kbd>?</kbd> explains marks and keys.</p></section>"
+    '<section class="panel scripted" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
+    "past</b>: the events that could have influenced it. "
+    "Drag to move, Ctrl and wheel to zoom. <kbd>?</kbd> explains marks and keys.</p></section>"
 )
 
 
 def _filters(types: Sequence[tuple[str, int]], layout: Layout, events: Sequence[TraceEvent]) -> str:
-    """Boxes for hosts, types of messages and kinds of events."""
+    """Return the checkboxes that filter hosts, message types and event kinds."""
     present = {event.kind for event in events}
     extra = [("routine", "routine messages"), ("disk", "disk"), ("killpoint", "kill points"), ("log", "log lines")]
     extra += [("observe", "observations")]
@@ -223,7 +226,7 @@ def _box(data: str, words: str, colour: str = "") -> str:
     return f'<label><input type="checkbox" checked {data}>{swatch}{safe(words)}</label>'
 
 
-# -- the stage --------------------------------------------------------------------------------------
+# -- main area --------------------------------------------------------------------------------------
 
 _BUTTONS = (
     ("k", "\u2191", "previous event (k)"),
@@ -232,13 +235,13 @@ _BUTTONS = (
     ("+", "+", "zoom in (+)"),
     ("0", "1:1", "normal size (0)"),
     ("f", "fit", "whole run (f)"),
-    ("q", "fold", "fold what is quiet (q)"),
-    ("p", "past only", "only the causal past of what is selected (p)"),
+    ("q", "fold", "fold idle periods (q)"),
+    ("p", "past only", "show only the causal past of the selection (p)"),
 )
 
 
-def _stage(record: Record, layout: Layout, items: Sequence[Item], decisive: Item | None) -> str:
-    """Buttons, and room for the picture."""
+def _main_html(record: Record, layout: Layout, items: Sequence[Item], decisive: Item | None) -> str:
+    """Return the toolbar and the containers that the script draws into."""
     bar = "".join(
         f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>'
         for key, face, title in _BUTTONS
@@ -260,13 +263,13 @@ def _stage(record: Record, layout: Layout, items: Sequence[Item], decisive: Item
             f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{picture}{card}</div>',
             '<div class="map scripted" hidden><svg preserveAspectRatio="none"><use href="#shapes"/></svg><div></div></div>',
             f'{asset("legend.html")}<div class="tip" hidden></div>',
-            "<noscript>A script draws the picture. Without one, killpoint replay FILE tells the run line by line.</noscript></main>",
+            "<noscript>A script draws the picture. Without one, killpoint replay FILE lists the events.</noscript></main>",
         )
     )
 
 
 def _card(record: Record, items: Sequence[Item], decisive: Item | None) -> str:
-    """What went wrong, where it went wrong."""
+    """Return the card that shows the verdict next to the violation."""
     if record.failure is None or decisive is None:
         return ""
     return (

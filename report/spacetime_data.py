@@ -1,20 +1,17 @@
-"""The space-time diagram as data: one compact table of everything that the page's script draws, says or searches.
+"""Encode a run as the compact table that the space-time page's script draws and searches.
 
-The script (`assets/`) derives what can be derived: where lanes stand in a window, arrows, heads, labels and where they fit, the
-causal past.  The table holds the rest, and says nothing twice.  What two thousand messages cost is numbers (times, heights,
-causes, counters in messages), so:
+The script in `assets/` derives lane positions, arrows, labels and the causal past.  The table holds the rest, without repetition:
 
-- an event is a few integers in one flat list; what many events have in common (kind, host, type of message, which fields, the
-  words of their values) is a **shape**, kept once;
-- a value's text is kept without its numbers, `AppendReply(term=<tab>, match=<tab>)`, and the event brings them along; no text of
-  a run contains a tab, since `clean` writes it as an escape;
-- a delivery does not repeat what its send says, and a counter of boundaries that goes on by one is not written down.
+- An event is a few integers in one flat list.  What events share (kind, host, message type, field names and value templates) is stored
+  once, as a *shape*.
+- A value's text is stored without its numbers, as in `AppendReply(term=<tab>, match=<tab>)`, and each event supplies the numbers.  Texts
+  contain no other tabs, because `clean` escapes them.
+- A delivery does not repeat the content of its send.  An injection-point counter that grows by one is omitted.
 
-That is about 50 bytes per message, disk operations included: a third of what plain rows and paths take, and still JSON that a
-person can read.  Compressing it would save more, but the bytes of a compressor depend on its version, and the same run shall
-give the same page.
+The result is about 50 bytes per message including disk operations, a third of the size of plain rows, and still readable JSON.  Compression
+would save more, but its output depends on the compressor's version, and the same run must give the same page.
 
-Everything is a pure function of its input.  Cost: a few microseconds per event.
+All functions are pure.  Cost: a few microseconds per event.
 """
 
 from __future__ import annotations
@@ -39,51 +36,52 @@ from .text import action_text, strike_text
 __all__ = ["Item", "Table", "evidence_items", "table"]
 
 _NUMBER = re.compile(r"(?<![0-9A-Za-z])(?:0|[1-9][0-9]{0,14})(?![0-9A-Za-z])")
-"""What becomes a number: JavaScript's integers are exact up to 15 digits, and leading zeros must stay."""
+"""The numbers to extract from a text.  JavaScript integers are exact up to 15 digits, and leading zeros must be kept as text."""
 _COUNTED = -1
-"""Stands for a text: one more than this host's previous event of this kind said."""
+"""A text index that means one more than the value in this host's previous event of the same kind."""
 _LONGEST = 200
 
 
 class Table(msgspec.Struct):
-    """What the script gets, as JSON.  Positions are those of events in `events`, lanes those in `lanes`; -1 is none."""
+    """The JSON data for the script.  A position indexes the events, a lane indexes `lanes`, and -1 means none."""
 
     lanes: list[tuple[str, bool]]
-    """Name, and whether it is a client."""
+    """The name of each host, and whether it is a client."""
     types: list[str]
-    """Of messages, the rarest first."""
+    """The message types, rarest first."""
     kinds: list[str]
     keys: list[list[str]]
     texts: list[str]
     shapes: list[list[int]]
-    """Kind, lane, 1 if it has a cause, twice the type of message it sends plus 1 if that is routine, keys, a text for each."""
+    """For each shape: kind, lane, 1 if it has a cause, 2 * message type + 1 if routine, keys, and a text index per key."""
     count: int
     events: list[int]
-    """For each event: microseconds and tenths of a pixel since the previous one, shape, how many events back its cause is (if
-    the shape has one), and the numbers for the tabs in its texts."""
+    """For each event: the microseconds and tenths of a pixel since the previous event, its shape, the distance back to its cause (if the
+    shape has one), and the numbers that replace the tabs in its texts.
+    """
     indices: list[tuple[int, int]]
     """(position, index - position) wherever that difference changes."""
     height: float
     ended: float
-    """In virtual seconds."""
+    """The end of the run, in virtual seconds."""
     operations: list[tuple[int, int, str, str, str]]
-    """Positions of invocation and completion, outcome, what was called, what came of it."""
+    """For each operation: the positions of its invocation and completion, its outcome, its call and its result."""
     spans: list[tuple[int, str, int, int, str, int, str]]
-    """Lane, what to draw, from, to, label, number of the term, the term in words, with which the label ends: see `_span`."""
+    """For each span: lane, style, start, end, label, term number, and term text.  See `_span`."""
     cuts: list[tuple[int, int, list[int], list[int], str, str]]
-    """From, to, lanes inside, lanes outside, way, words: see `hosts.Cut`."""
+    """For each partition: start, end, lanes inside, lanes outside, direction and description.  See `hosts.Cut`."""
     strikes: list[tuple[int, str, str, bool, list[int]]]
-    """Position, what it was, what became of it, whether it struck, which lanes."""
+    """For each fault: position, description, effect, whether it was injected, and the affected lanes."""
     irregular: list[tuple[int, str]]
     """Position and description of each delivery that was late, a duplicate, or across a pause."""
     evidence: list[tuple[int, int]]
-    """Position and operation of what the verdict speaks of, in the order of time."""
+    """The position and operation number of each piece of evidence, in time order."""
     violation: int
-    """Position of the event at which the verdict fell."""
+    """The position of the event at which the property failed."""
 
 
 class Item(msgspec.Struct, frozen=True):
-    """Something that evidence speaks of: an event, and the operation that ended or began with it, if it is one."""
+    """A piece of evidence: an event, and the operation that it starts or ends, if any."""
 
     place: int
     event: TraceEvent
@@ -91,9 +89,9 @@ class Item(msgspec.Struct, frozen=True):
 
 
 def evidence_items(record: Record, events: Sequence[TraceEvent]) -> tuple[list[Item], Item | None]:
-    """What the first failing verdict speaks of, as far as it is in `events`, in the order of time; and the decisive one.
+    """Return the first failure's evidence that lies within `events`, in time order, and the decisive item.
 
-    The decisive one is the last operation named, if it ended in time, or else the last event that is named.
+    The decisive item is the last operation of the evidence if it completed within `events`, and otherwise the last event of the evidence.
     """
     evidence = record.failure.evidence if record.failure is not None else None
     if evidence is None:
@@ -109,15 +107,15 @@ def evidence_items(record: Record, events: Sequence[TraceEvent]) -> tuple[list[I
             if operation.id == evidence.operations[-1] and operation.id in ends:
                 decisive = item
     last = next((position[index] for index in reversed(evidence.events) if index in position), None)
-    for place in _spoken_of(evidence, events, position):
+    for place in _evidence_positions(evidence, events, position):
         found.setdefault(place, Item(place, events[place], None))
     if decisive is None and last is not None:
         decisive = found.setdefault(last, Item(last, events[last], None))
     return [found[place] for place in sorted(found)], decisive
 
 
-def _spoken_of(evidence: Evidence, events: Sequence[TraceEvent], position: Mapping[int, int]) -> Iterator[int]:
-    """Positions of the events of evidence, but for the two ends of its operations, which are marked as one."""
+def _evidence_positions(evidence: Evidence, events: Sequence[TraceEvent], position: Mapping[int, int]) -> Iterator[int]:
+    """Yield the positions of the evidence's events, except the invocations and completions of its operations."""
     for index in evidence.events:
         place = position.get(index)
         if place is not None and events[place].detail.get("operation") not in evidence.operations:
@@ -125,7 +123,7 @@ def _spoken_of(evidence: Evidence, events: Sequence[TraceEvent], position: Mappi
 
 
 def table(record: Record, events: Sequence[TraceEvent], layout: Layout, flights: Sequence[Arrow]) -> Table:
-    """The table of these events, which are in the order of their indices; `layout` and `flights` are theirs."""
+    """Encode `events`, which must be sorted by index.  `layout` and `flights` must be computed from the same events."""
     lanes = {lane.name: place for place, lane in enumerate(layout.lanes)}
     types = [name for name, _ in message_types(flights)]
     rows = _Rows(lanes, types, flights)
@@ -163,7 +161,7 @@ def table(record: Record, events: Sequence[TraceEvent], layout: Layout, flights:
 
 
 class _Rows:
-    """Events under encoding, and the words that they share."""
+    """An encoder of events, with the tables of strings and shapes that they share."""
 
     def __init__(self, lanes: Mapping[str, int], types: Sequence[str], flights: Sequence[Arrow]) -> None:
         numbers = {name: number for number, name in enumerate(types)}
@@ -180,25 +178,25 @@ class _Rows:
         self._counters: dict[tuple[str, str | None], int] = {}
 
     def add(self, place: int, event: TraceEvent, step: int, strike: Strike | None) -> None:
-        """Append one event; `step` is how much lower than the previous one it stands, in tenths of a pixel."""
+        """Append one event.  `step` is its distance below the previous event, in tenths of a pixel."""
         cause = self._places.get(event.cause) if event.cause is not None else None
         self._places[event.index] = place
         values, numbers = [], []
-        for key, text in _shown(event, cause is not None, strike).items():
+        for key, text in _visible_details(event, cause is not None, strike).items():
             if self._counts(event, key):
                 values.append(_COUNTED)
                 continue
-            values.append(_number(self.texts, _NUMBER.sub("\t", text)))
+            values.append(_intern(self.texts, _NUMBER.sub("\t", text)))
             numbers += [int(found) for found in _NUMBER.findall(text)]
-        keys = _number(self.keys, "\n".join(_shown(event, cause is not None, strike)))
-        kind, lane = _number(self.kinds, event.kind), self.lanes.get(event.host or "", -1)
-        shape = _number(self.shapes, (kind, lane, int(cause is not None), self.sends.get(place, -1), keys, *values))
+        keys = _intern(self.keys, "\n".join(_visible_details(event, cause is not None, strike)))
+        kind, lane = _intern(self.kinds, event.kind), self.lanes.get(event.host or "", -1)
+        shape = _intern(self.shapes, (kind, lane, int(cause is not None), self.sends.get(place, -1), keys, *values))
         now = round(event.time * 1e6)
         self.flat += [now - self._clock, step, shape, *([place - cause] if cause is not None else []), *numbers]
         self._clock = now
 
     def _counts(self, event: TraceEvent, key: str) -> bool:
-        """True if this is the number of a boundary, and one more than before."""
+        """Return True if `key` is the injection-point counter and has grown by exactly one."""
         value = event.detail.get(key)
         if key != "boundary" or not isinstance(value, int):
             return False
@@ -210,13 +208,13 @@ class _Rows:
 _Word = TypeVar("_Word")
 
 
-def _number(known: dict[_Word, int], what: _Word) -> int:
-    """The number of this word; a new one gets the next."""
+def _intern(known: dict[_Word, int], what: _Word) -> int:
+    """Return the index of `what` in `known`, adding it if it is new."""
     return known.setdefault(what, len(known))
 
 
-def _shown(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, str]:
-    """What the page shows of an event; for a delivery or a drop it looks the message up at its send."""
+def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, str]:
+    """Return the details of an event that the page shows.  For a delivery or a drop, the script reads the message from the send."""
     skipped: tuple[str, ...] = ("sender", "body", "sent") if caused and event.kind in ("deliver", "drop") else ()
     skipped += ("effect", "why") if strike is not None else ()
     detail = {clean(key, 60): _lines(key, value) for key, value in event.detail.items() if key not in skipped}
@@ -226,7 +224,7 @@ def _shown(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, 
 
 
 def _lines(key: str, value: Value) -> str:
-    """A value as text; a traceback keeps its lines."""
+    """Format a value on one line, except that a traceback keeps its lines."""
     if key == "traceback":
         text = "\n".join(map(str, value)) if isinstance(value, tuple) else str(value)
         return "\n".join(clean(line.rstrip(), 200) for line in text.split("\n")[-60:])
@@ -239,11 +237,11 @@ def _indices(events: Iterable[TraceEvent]) -> Iterator[tuple[int, int]]:
         yield next(group)
 
 
-# -- what stands over several events ----------------------------------------------------------------
+# -- items that span several events -----------------------------------------------------------------
 
 
 def _operations(record: Record, events: Sequence[TraceEvent], decisive: Item | None) -> list[tuple[int, int, str, str, str]]:
-    """All operations of the history that began in time, whether or not they ended."""
+    """Encode every operation of the history.  One that does not complete within `events` is shown as unknown."""
     position = {event.index: place for place, event in enumerate(events)}
     ends = {event.detail.get("operation"): place for place, event in enumerate(events) if event.kind == "complete"}
     operations = record.history.operations
@@ -255,7 +253,7 @@ def _operations(record: Record, events: Sequence[TraceEvent], decisive: Item | N
         outcome = operation.outcome if end >= 0 else Outcome.INFO
         result = {"fail": "fail", "info": "unknown"}.get(outcome.value, "")
         if outcome is Outcome.OK:
-            # None is what a lookup found, and not just "ok", where others found something or the verdict turns on it.
+            # Show None instead of "ok" if the function returned other values elsewhere, or this result is decisive.
             finds = operation.function in finding or operation.id == blamed
             result = render(operation.result) if finds else result_text(operation.argument, operation.result)
         call = clean(call_text(operation.function, operation.argument), _LONGEST)
@@ -267,21 +265,23 @@ def _lanes(hosts: Iterable[str], lanes: Mapping[str, int]) -> list[int]:
     return [lanes[host] for host in hosts if host in lanes]
 
 
-_OUTSTANDING = {
+_HIGHLIGHTED_ROLES = {
     "l": ("leader", "primary", "master", "coordinator", "sequencer"),
     "c": ("candidate", "pre-candidate", "precandidate", "prospect"),
 }
 
 
 def _span(span: Span, lanes: Mapping[str, int], terms: dict[str, int]) -> tuple[int, str, int, int, str, int, str]:
-    """What to draw is `l` for whoever leads, `c` for whoever would like to, `f` for any other role, `n` for none, or the span's
-    kind.  Terms are numbered as they appear, since they may be any text."""
+    """Encode a span.  Its style is `l` (leader), `c` (candidate), `f` (other role), `n` (no role), or the span's kind.
+
+    Terms can be any text, so they are numbered in order of appearance.
+    """
     if span.kind != "role":
         return lanes[span.host], span.kind, span.top, span.bottom, span.label, -1, ""
     role = span.role.lower()
-    style = next((style for style, roles in _OUTSTANDING.items() if role in roles), "f" if role else "n")
+    style = next((style for style, roles in _HIGHLIGHTED_ROLES.items() if role in roles), "f" if role else "n")
     label = " ".join(filter(None, (span.role, span.term)))
-    return lanes[span.host], style, span.top, span.bottom, label, _number(terms, span.term) if span.term else -1, span.term
+    return lanes[span.host], style, span.top, span.bottom, label, _intern(terms, span.term) if span.term else -1, span.term
 
 
 def _strikes(

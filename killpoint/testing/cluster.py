@@ -149,6 +149,14 @@ class Cluster:
     def from_schedule(cls, scenario: type[Scenario], schedule: Schedule, *, check: bool = True) -> Self:
         """Start a cluster under a schedule's seed, noise and settings, and apply all of its actions.
 
+        Args:
+            scenario: The scenario class.
+            schedule: The schedule to apply.
+            check: Whether a violated property raises.
+
+        Returns:
+            The cluster, which is not finished yet.
+
         Raises:
             PropertyFailedError: a property was violated, and `check` is true.
         """
@@ -257,7 +265,13 @@ class Cluster:
         self._require(Kill(target=host), None if at is None else Boundary(host, at))
 
     def power_loss(self, host: str, *, keep: str = "none", at: str | None = None) -> None:
-        """Cut a host's power.  This is `kill`, except that the disk keeps only what `keep` says of its unsynced data."""
+        """Cut a host's power.  This is `kill`, except that the disk can lose unsynced data.
+
+        Args:
+            host: As for `kill`.
+            keep: The unsynced changes that survive, as for `faults.PowerLoss`.
+            at: As for `kill`.
+        """
         self._require(PowerLoss(target=host, keep=keep), None if at is None else Boundary(host, at))
 
     def restart(self, host: str | None = None) -> None:
@@ -320,6 +334,10 @@ class Cluster:
     def inject(self, fault: Fault, boundary: Boundary | None = None) -> Strike | None:
         """Inject any fault now, or when a host reaches `boundary`.  It is not an error if the fault has no effect.
 
+        Args:
+            fault: The fault, such as `faults.Kill(target="n1")`.
+            boundary: The injection point to wait for.
+
         Returns:
             The effect of the fault, or None while it waits for its boundary or if the run is over.
         """
@@ -357,6 +375,10 @@ class Cluster:
 
     def run_until(self, condition: Callable[[], object], *, within: float = 10.0) -> None:
         """Advance time until `condition()` is true.  It is evaluated after every event.
+
+        Args:
+            condition: A function without arguments.
+            within: The time limit in virtual seconds.
 
         Raises:
             ClusterError: it was still false after `within` virtual seconds.

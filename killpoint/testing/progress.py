@@ -81,7 +81,7 @@ class Progress:
         parts = [
             counted(tally.schedules, "schedule") + (f" ({counted(repeats, 'repeat')})" if repeats else ""),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
-            f"{counted(injected, 'fault')} struck",
+            f"{counted(injected, 'fault')} injected",
             *([f"{counted(undecided, 'verdict')} unknown"] if undecided and not failed else []),
         ]
         idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]

@@ -1,6 +1,6 @@
-// The picture, on a canvas: what is in sight is drawn anew for every change, everything else costs nothing.
+// Draw the history on a canvas.  Each change redraws the visible range only.
 const makeChart = (history, canvas) => {
-  // Names stand at the left, those that the verdict speaks of in full unless they are very long.
+  // Process names are on the left.  Those in the evidence are shown in full unless they are very long.
   const longest = Math.max(0, ...[...history.named].map((name) => history.processes[name].length));
   const AXIS = 22, HEAD = AXIS + 14, GUTTER = clamp(7 * (longest + 4) + 12, 74, 150), FAR = 3000, FONT = '11px ui-monospace, "SF Mono", Menlo, Consolas, "DejaVu Sans Mono", monospace';
   const pen = canvas.getContext("2d");
@@ -10,7 +10,7 @@ const makeChart = (history, canvas) => {
     hovered: -1, selected: -1, hits: [], anomaly: -1,
   };
   let colours = {}, letter = 6.6;
-  const dress = () => {                           // colours of the style sheet, light or dark
+  const dress = () => {                           // read the light or dark colours from the style sheet
     const style = getComputedStyle(document.documentElement);
     const names = ["paper", "panel", "ink", "soft", "faint", "line", "rule", "red", "wash", "green", "amber", "grey", "blue", "halo", "t3", "t4", "t6"];
     colours = Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
@@ -26,10 +26,10 @@ const makeChart = (history, canvas) => {
     const whole = (room() * (view.anomaly >= 0 ? 0.95 : 1)) / axis().end;
     return { least: Math.min(whole, view.anomaly >= 0 ? 400 : 40), most: view.axis === "even" ? Math.max(view.anomaly >= 0 ? whole : 0, 90) : 30 };
   };
-  // Above and below its bars a lane has room for the edges of a cycle, if it is high enough.
+  // A tall enough lane leaves room above and below its bars for the edges of a cycle.
   const pad = () => (view.anomaly >= 0 && view.tall > 60 ? view.tall * 0.28 : view.tall > 12 ? 3 : view.tall > 5 ? 1 : 0);
-  const spot = (i) => Y(i) + view.tall * (view.tall >= 26 ? 0.7 : 0.5);      // the height of moments: below the words
-  // What is shown: one part, or all of them; of these only `chosen` operations, if they are given.
+  const spot = (i) => Y(i) + view.tall * (view.tall >= 26 ? 0.7 : 0.5);      // the y of a linearization point, below the label
+  // Show one part or all parts.  If `chosen` is given, show only those operations.
   const choose = (part, chosen = null) => {
     view.part = part;
     view.way = 0;
@@ -48,7 +48,7 @@ const makeChart = (history, canvas) => {
   const label = (i, x, width, y, high, over = false) => {
     const letters = Math.floor((width - 8) / letter);
     if (letters < 1 || high < 11) return;
-    const name = view.part >= 0 ? history.parts[view.part][0] : "";     // which the part's operations need not repeat
+    const name = view.part >= 0 ? history.parts[view.part][0] : "";     // labels need not repeat the part's name
     const call = history.text(history.call[i]).replace(`(${name}, `, "(").replace(`(${name})`, "()").replace("(None)", "()");
     const found = history.text(history.result[i]), result = history.outcome[i] === 2 ? "?" : name && found.startsWith(`(${name}, `) ? found.slice(name.length + 3, -1) : found;
     const inside = call.replace(/^[^(]*\(|\)$/g, "");
@@ -57,7 +57,7 @@ const makeChart = (history, canvas) => {
     const told = choices.find((text) => text && text.length <= letters) ?? (letters >= 5 ? `${choices[0].slice(0, letters - 1)}…` : "");
     if (!told) return;
     const line = y + high * (high >= 20 ? 0.38 : 0.5) + 4;
-    for (const [colour, alpha] of over ? [[colours.paper, 1], [inks()[history.outcome[i]], 0.26]] : []) {  // covers what was drawn over the bar
+    for (const [colour, alpha] of over ? [[colours.paper, 1], [inks()[history.outcome[i]], 0.26]] : []) {  // hide anything drawn over the bar
       pen.fillStyle = colour;
       pen.globalAlpha = alpha;
       pen.fillRect(x + 3, line - 10, Math.min(told.length * letter + 4, width - 4), 14);
@@ -87,7 +87,7 @@ const makeChart = (history, canvas) => {
       pen.stroke();
       pen.setLineDash([]);
     }
-    if (history.outcome[i] === 1 && width > 6 && width < 5 * letter) {  // certainly nothing happened: struck through
+    if (history.outcome[i] === 1 && width > 6 && width < 5 * letter) {  // a failed operation is crossed out
       pen.strokeStyle = colours.faint;
       pen.lineWidth = 1;
       pen.beginPath();
@@ -100,7 +100,7 @@ const makeChart = (history, canvas) => {
   const drawLane = ({ row, list, open }) => {
     const y = HEAD + row * view.tall - view.top, edge = pad(), high = view.tall - 2 * edge;
     const [first, last] = inSight(list, axis(), view.left, view.left + room() / view.scale), ink = inks(), { from, to, gave } = axis();
-    // Nobody knows when, if ever, they take effect: from the first of them on the lane is open to the right.
+    // Pending operations may take effect at any later time, so the lane is open-ended from the first of them.
     if (open !== undefined && X(from[open]) < view.width) {
       const left = Math.max(X(from[open]), GUTTER), right = Math.min(X(axis().end), view.width);
       pen.strokeStyle = ink[2];
@@ -112,7 +112,7 @@ const makeChart = (history, canvas) => {
       pen.stroke();
       pen.setLineDash([]);
     }
-    let painted = -1;                             // the last pixel that has a bar already
+    let painted = -1;                             // the last pixel that a bar covers
     for (let k = first; k < last; k++) {
       const i = list[k], pending = to[i] === Infinity, stop = X(pending ? gave[i] : to[i]);
       if (stop - X(from[i]) > 1.5) {
@@ -160,7 +160,7 @@ const makeChart = (history, canvas) => {
       if (size > 2.5) pen.stroke();
     }
     if (!strong || view.tall < 18) return;
-    // What the operations made of the state, wherever there is room for it.
+    // Label the state after each operation where there is room.
     pen.fillStyle = colours.blue;
     let free = GUTTER;
     for (let k = Math.max(from, 0); k < to; k++) {
@@ -170,7 +170,7 @@ const makeChart = (history, canvas) => {
       free = x + told.length * letter + 14;
     }
   };
-  const tag = (told, x, y) => {                   // a state, on a line's corner
+  const tag = (told, x, y) => {                   // draw a state at a corner of the order's line
     pen.font = FONT.replace("11px", "9.5px");
     const width = pen.measureText(told).width;
     pen.fillStyle = colours.paper;
@@ -182,8 +182,8 @@ const makeChart = (history, canvas) => {
     pen.font = FONT;
   };
 
-  // ---- what stands out ------------------------------------------------------------------------------------------------------------
-  // Where the bar of an operation ends to the eye: one that never ended is covered by what its client did next.
+  // ---- highlights -----------------------------------------------------------------------------------------------------------------
+  // Return the visible end of a bar.  A pending operation's bar is covered by its client's next operation.
   const seenTo = (i) => {
     if (axis().to[i] !== Infinity) return axis().to[i];
     const { list } = view.lanes[view.row[i]], next = list[rank(list, i)];
@@ -199,7 +199,7 @@ const makeChart = (history, canvas) => {
     pen.strokeRect(x - 1 - out, Y(i) + pad() - 1.5 - out, Math.max(to - x + 2, 4) + 2 * out, Math.max(view.tall - 2 * pad() + 3, 2) + 2 * out);
     pen.setLineDash([]);
   };
-  const flag = (i, told, colour) => {             // a word above a bar
+  const flag = (i, told, colour) => {             // draw a label above a bar
     if (view.row[i] < 0 || X(axis().from[i]) > view.width || X(end(i)) < GUTTER) return;
     pen.font = `bold ${FONT}`;
     const width = pen.measureText(told).width + 10, x = clamp(X(axis().from[i]) - 1, GUTTER + 2, Math.max(view.width - width - 4, GUTTER));
@@ -210,7 +210,7 @@ const makeChart = (history, canvas) => {
     pen.fillText(told, x + 5, y + 11);
     pen.font = FONT;
   };
-  const drawEnd = (order) => {                    // where a partial order ends: there is none, or the search came no further
+  const drawEnd = (order) => {                    // mark the end of a partial order (invalid or undecided)
     if (order.stuck < 0) return;
     const ink = order.undecided ? colours.amber : colours.red;
     for (const i of order.reasons.keys()) if (i !== order.stuck) frame(i, colours.amber, 1.6, [4, 3]);
@@ -220,7 +220,7 @@ const makeChart = (history, canvas) => {
     if (view.row[stuck] >= 0) pen.fillRect(Math.max(X(axis().from[stuck]), GUTTER), Y(stuck) + 2, Math.max(X(end(stuck)) - Math.max(X(axis().from[stuck]), GUTTER), 3), view.tall - 4);
     pen.globalAlpha = 1;
     frame(stuck, ink, 2.4);
-    if (k >= 0 && view.row[stuck] >= 0) {         // from the last that could be placed to the one that cannot
+    if (k >= 0 && view.row[stuck] >= 0) {         // link the last placed operation to the stuck one
       const x = X(points[k]), y = spot(order.list[k]), goal = clamp((X(axis().from[stuck]) + X(end(stuck))) / 2, X(points[k]), X(end(stuck)));
       pen.strokeStyle = ink;
       pen.lineWidth = 1.6;
@@ -276,7 +276,7 @@ const makeChart = (history, canvas) => {
     });
   };
 
-  // ---- what is around ----------------------------------------------------------------------------------------------------------------
+  // ---- axis, bands and lane names ----------------------------------------------------------------------------------------------------
   const drawGround = () => {
     pen.fillStyle = colours.paper;
     pen.fillRect(0, 0, view.width, view.height);
@@ -290,7 +290,7 @@ const makeChart = (history, canvas) => {
     }
     if (history.bands.length) drawBands();
   };
-  // Bands, and below the lanes what they are, each in the first of four rows that has room.
+  // Draw the incident bands.  Each label goes below the lanes, in the first of four rows with room.
   const drawBands = () => {
     const small = letter * 0.87, free = [-Infinity, -Infinity, -Infinity, -Infinity], labels = [];
     const seen = history.bands.filter(({ [view.axis]: [from, to] }) => X(to) >= GUTTER && X(from) <= view.width);
@@ -317,13 +317,13 @@ const makeChart = (history, canvas) => {
     pen.font = FONT;
   };
   const lastInSight = () => Math.min(view.left + room() / view.scale, view.axis === "even" ? axis().events.length - 1 : axis().end);
-  const fine = () => {                            // how many microseconds its words tell apart: a thousand, unless neighbours would look the same
+  const fine = () => {                            // label resolution in microseconds: 1,000 unless neighbours would look the same
     const step = tickStep(view.scale, 90, 1);
     if (view.axis !== "even") return step;
     const times = ticksOf(axis(), view.left, lastInSight(), step).map((place) => axis().times[place] + history.origin);
     return times.some((time, k) => k > 0 && time !== times[k - 1] && tickText(time, 1000) === tickText(times[k - 1], 1000)) ? 1 : 1000;
   };
-  const tick = () => {                            // a distance of ticks at which their words have room
+  const tick = () => {                            // a tick distance that leaves room for the labels
     const letters = tickText(history.origin + history.axes.time.end, fine()).length + 2;
     return tickStep(view.scale, Math.max(90, letters * letter + 16), 1);
   };
@@ -348,7 +348,7 @@ const makeChart = (history, canvas) => {
     pen.fillRect(GUTTER - 1, AXIS, 1, view.height);
     pen.fillStyle = colours.soft;
     pen.fillText(history.timed ? "" : "event", 8, AXIS - 7);
-    // Where lanes are too low for a name each, those that the verdict speaks of have theirs.
+    // If the lanes are too thin for names, name only those in the evidence.
     const every = Math.max(Math.ceil(11 / view.tall), 1), most = Math.floor((GUTTER - 12) / letter), right = view.left + room() / view.scale;
     const told = every > 1 ? view.lanes.filter(({ named }) => named).map(({ row }) => row) : [];
     for (const lane of view.lanes) {
@@ -400,7 +400,7 @@ const makeChart = (history, canvas) => {
     canvas.height = Math.round(height * ratio);
     Object.assign(canvas.style, { width: `${width}px`, height: `${height}px` });
   };
-  const at = (px, py) => {                        // the operation at a pixel, -1: none
+  const at = (px, py) => {                        // the operation at a pixel, or -1
     const lane = view.lanes[Math.floor((py - HEAD + view.top) / view.tall)];
     if (!lane || px < GUTTER || py < AXIS) return -1;
     return operationAt(lane.list, axis(), view.left + (px - GUTTER) / view.scale, 4 / view.scale);

@@ -1,4 +1,4 @@
-// What is said of one event: in the panel, and in a few words next to the pointer.
+// Describe one event, in the panel and in the tooltip.
 const makeDetails = (run, panel, tip, follow) => {
   const { kind, lane, cause } = run, idle = [...panel.childNodes];
   const node = (tag, text, style) => {
@@ -24,12 +24,12 @@ const makeDetails = (run, panel, tip, follow) => {
     const called = run.fields(cause[i]).filter(([key]) => key === "function" || key === "argument");
     return [...called, ["took", run.millis(i)], ...run.fields(i)];
   };
-  const extent = (i, past) => {                   // of a causal past, in words
+  const extent = (i, past) => {                   // describe the size of a causal past
     const lanes = new Set(past.flatMap((each, j) => (each === 1 && lane[j] >= 0 ? [lane[j]] : [])));
     const events = past.filter((each) => each === 1).length - 1, lost = past.filter((each) => each === 2).length;
-    const whose = i === run.violation && run.evidence.length > 1 ? "The causal past of what the verdict speaks of" : "Its causal past";
+    const whose = i === run.violation && run.evidence.length > 1 ? "The causal past of the evidence" : "Its causal past";
     const missing = lost ? `, and ${lost} message${lost > 1 ? "s" : ""} lost on the way` : "";
-    return `${whose} is in full colour: ${events} events on ${lanes.size} hosts${missing}. Esc: everything.`;
+    return `${whose} is in full colour: ${events} events on ${lanes.size} hosts${missing}. Esc shows everything.`;
   };
   const describe = (i, past) => {
     if (i < 0) { panel.replaceChildren(...idle); return; }
@@ -45,7 +45,7 @@ const makeDetails = (run, panel, tip, follow) => {
       ...(known.length ? [node("h2", `${run.host(i)} at that moment`), table(known)] : []),
     );
   };
-  const whisper = (i, event, room) => {           // next to the pointer, within the rectangle of the stage
+  const whisper = (i, event, room) => {           // show the tooltip, keeping it inside the main area
     tip.hidden = i < 0;
     if (i < 0) return;
     const text = run.operationOf.has(i) ? "" : run.summary(i), flown = run.isFlight(i) ? `, ${run.millis(i)} in flight` : "";

@@ -1,26 +1,26 @@
-// The picture of a run, drawn for a window: lanes spread over its width, heights zoom, quiet stretches fold.
-// `lay` decides where everything is, `paint` draws what is always there, `show` the messages in sight.
+// Draw a run to fit the window: spread the lanes over its width, zoom vertically, and fold idle periods.
+// `lay` computes positions, `paint` draws the static layer, and `show` draws the visible messages.
 const makeDrawing = (run, svg) => {
-  const PAGE = 900, MOST = 72, QUIET = 42;        // pixels: a page of messages, a mere pause, a fold
+  const PAGE = 900, MOST = 72, QUIET = 42;        // pixels: a page of messages, a shortened gap, a fold
   const NEAR = 16;                                // messages
   const layer = (name) => svg.querySelector("g." + name);
   const grid = layer("grid"), shapes = layer("shapes"), chunks = layer("chunks"), words = layer("words");
   const order = Array.from({ length: run.count }, (_, i) => i).sort((a, b) => run.y[a] - run.y[b] || a - b);
-  const turning = new Set(run.spans.map(([, , from]) => from));      // where a role, a term or a state begins
+  const turning = new Set(run.spans.map(([, , from]) => from));      // events that start a role, a term or a state
   const view = {
-    scale: 1, spread: 1, width: 800, fold: true, opened: new Set(),  // as asked for; `opened` are folds, by the event above
-    past: null, alone: false,                     // the past that is in full colour, and whether nothing else is shown
-    tells: ([, what, became]) => {                // a fault, and what became of it, as lines of text beside the axis
+    scale: 1, spread: 1, width: 800, fold: true, opened: new Set(),  // the user's choices; `opened` holds the event above each unfolded period
+    past: null, alone: false,                     // the highlighted causal past, and whether to hide the rest
+    tells: ([, what, became]) => {                // a fault and its effect, as lines of text beside the axis
       const most = view.gutter - 22, called = wrap(what, most, 10.5, 3, true);
       return [called, view.scale >= 0.5 ? wrap(became, most, 10, 5 - called.length) : []];
     },
     hiddenTypes: new Set(), hiddenLanes: new Set(), hiddenKinds: new Set(),
-    room: 0,                                      // below the violation
+    room: 0,                                      // extra height below the violation
     axis: 60, gutter: 0, x: [], column: [], right: 0, Y: new Float64Array(run.count + 1), height: 0,
     folds: [], folded: new Uint8Array(run.count),
   };
 
-  // ---- what is to be seen -----------------------------------------------------------------------------------------------
+  // ---- visibility -------------------------------------------------------------------------------------------------------
   const inPast = (i) => !view.past || view.past[i] > 0 || run.evidenceOf.has(i);
   const shown = (i) => {
     if (view.hiddenLanes.has(run.lane[i])) return false;
@@ -43,7 +43,7 @@ const makeDrawing = (run, svg) => {
   };
   const visible = (i) => shown(i) && !view.folded[i];
 
-  // ---- where things are ---------------------------------------------------------------------------------------------------
+  // ---- positions ----------------------------------------------------------------------------------------------------------
   const spread = () => {
     const lanes = run.lanes.filter((each) => !view.hiddenLanes.has(each.number));
     const longest = Math.max(0, ...run.strikes.map((strike) => wide(strike[1], 10.5, true) + 24));
@@ -60,10 +60,10 @@ const makeDrawing = (run, svg) => {
     }
     view.right = Math.max(x - 22, view.width - 2);
   };
-  // Heights are piecewise linear in the table's: `from` to `to`.  A stretch without anything notable is folded, a mere pause
-  // shortened, and below the violation there is room for its card.
+  // Map table heights (`from`) to screen heights (`to`), piecewise linearly.  Fold periods without notable events,
+  // shorten empty gaps, and leave room for the card below the violation.
   const stretches = () => {
-    const from = [0], to = [0], zoom = Math.max(view.scale, 1);      // looking closer does not fold more
+    const from = [0], to = [0], zoom = Math.max(view.scale, 1);      // zooming in does not fold more
     let base = 0, screen = 0, last = -1, passed = Infinity, told = 0;
     view.folds = [];
     const step = (y) => {
@@ -71,7 +71,7 @@ const makeDrawing = (run, svg) => {
       const folds = view.fold && !view.opened.has(last), hides = passed < y;
       if (folds && !hides) gap = Math.min(gap, MOST * zoom);
       if (folds && hides && gap > 1.5 * MOST * zoom) {
-        if (told > screen) { from.push(base); to.push(screen = told); }      // not over the words of a fault
+        if (told > screen) { from.push(base); to.push(screen = told); }      // keep clear of a fault's label
         view.folds.push({ after: last, from: base, to: y, top: screen, bottom: screen + QUIET });
         gap = QUIET;
       }
@@ -115,16 +115,16 @@ const makeDrawing = (run, svg) => {
     return `m0 0l${fix(-7 * ux - 2.7 * uy)} ${fix(-7 * uy + 2.7 * ux)}l${fix(5.4 * uy)} ${fix(-5.4 * ux)}z`;
   };
   const dropped = (flight) => flight.end >= 0 && run.kind[flight.end] === "drop";
-  // A cut stops a message at the wall around the part that is cut off.
+  // A message blocked by a partition ends at the wall around the isolated hosts.
   const walled = ({ from, end, to }) => run.cuts.some(([first, last, inside]) => (
     end >= first && end < last && inside.includes(to) && !inside.includes(run.lane[from])));
-  const ends = (flight) => {                      // a message that did not arrive ends on the way
+  const ends = (flight) => {                      // an undelivered message ends midway
     const { from, end, to } = flight, x1 = view.x[run.lane[from]], y1 = view.Y[from], x2 = view.x[to], way = Math.sign(x2 - x1);
     if (end < 0) return [x1, y1, x1 + 0.3 * (x2 - x1), y1 + 8];
     if (!dropped(flight)) return [x1, y1, x2, view.Y[end]];
     if (run.time[end] > run.time[from]) return [x1, y1, x2 - 14 * way, view.Y[end]];
     if (walled(flight)) return [x1, y1, x2 - 22 * way, y1 + 9];
-    const down = 10 * Math.min(Math.abs(to - run.lane[from]), 4) * Math.min(view.scale, 1);   // those to several hosts part
+    const down = 10 * Math.min(Math.abs(to - run.lane[from]), 4) * Math.min(view.scale, 1);   // fan out messages to several hosts
     return [x1, y1, x1 + way * Math.min(30, Math.abs(x2 - x1) / 2), y1 + 1 + down];
   };
   const drawable = ({ from, end, to }) => {
@@ -133,7 +133,7 @@ const makeDrawing = (run, svg) => {
   };
   const arrow = (flight) => {
     const [x1, y1, x2, y2] = ends(flight).map(fix), side = Math.sign(x2 - x1), middle = fix((y1 + y2) / 2);
-    // To its own host: two subpaths, because the fill that is meant for the head would also fill a bent one.
+    // A message to the sender itself needs two subpaths, or the arrowhead's fill would also fill the bend.
     if (!side) return `M${x1 + 3} ${y1}L${x1 + 18} ${middle}m0 0L${x1 + 4} ${y2}${head(-14, y2 - middle)}`;
     const arrives = flight.end >= 0 && !dropped(flight), left = x1 + 3 * side, right = x2 - (arrives ? 4 * side : 0);
     const line = `M${fix(left)} ${y1}L${fix(right)} ${y2}`;
@@ -146,20 +146,20 @@ const makeDrawing = (run, svg) => {
     flags.push([run.irregularOf.has(end), "i"]);
     return ["m", `t${run.type[from] % 8}`, ...flags.filter(([is]) => is).map(([, flag]) => flag)].join(" ");
   };
-  const nameLost = (parent, flight) => {          // what was lost, and why, next to the cross
+  const nameLost = (parent, flight) => {          // label a lost message and the reason, next to the cross
     const { from, end, to } = flight, [x1, , x2, y2] = ends(flight), left = x2 < x1;
     const told = `${run.typeName(from)} → ${run.lanes[to].name}: ${run.field(end, "why") || "dropped"}`;
     const at = (beyond, down) => [x2 + (left === beyond ? -7 : 7), y2 + down, left === beyond ? "end" : "start"];
     const spots = [at(true, 3), at(true, 12), at(false, 12), at(true, -7), at(true, 21)];
     room.label(parent, told, spots, { style: "lost", size: 9.5, most: 200, own: end });
   };
-  const nameIrregular = (parent, flight) => {     // what came when it should not have, next to the head of the arrow
+  const nameIrregular = (parent, flight) => {     // label an irregular delivery, next to the arrowhead
     const { from, end } = flight, [x1, , x2, y2] = ends(flight), [how] = run.irregularOf.get(end).split(" after ");
     const spots = [3, 13, -7, 23].flatMap((down) => (x2 < x1 ? [-1, 1] : [1, -1]).map((way) => (
       [x2 + 12 * way, y2 + down, way < 0 ? "end" : "start"])));
     room.label(parent, `${run.typeName(from)} ${how}`, spots, { style: "irregular", size: 9.5, most: 240, own: end });
   };
-  const nameArrived = (parent, { from, end }, [x1, y1, x2, y2]) => { // what was said, as much as fits on the arrow
+  const nameArrived = (parent, { from, end }, [x1, y1, x2, y2]) => { // label the arrow with as much of the body as fits
     const type = run.typeName(from), span = Math.abs(x2 - x1), slope = Math.abs(y2 - y1) / span;
     const shares = (width) => [(span - width / 2 - 10) / span, (width / 2 + 10) / span, 0.5, 0.35, 0.65];
     const spots = (width) => shares(width).map((share) => (
@@ -179,7 +179,7 @@ const makeDrawing = (run, svg) => {
     return [durable ? "fsync" : "disk", `M${fix(x + 6)} ${y}h${durable ? 9 : 5}`];
   };
 
-  // ---- pages of messages, drawn when they come into sight -------------------------------------------------------------------
+  // ---- pages of messages, drawn when they become visible --------------------------------------------------------------------
   let pages = [], room = makeRoom();
   const cutIntoPages = () => {
     const number = Math.floor(view.height / PAGE) + 1;
@@ -205,10 +205,10 @@ const makeDrawing = (run, svg) => {
     const worth = ({ from, end, to }) => !run.routine[from] && end >= 0 && inPast(end) && run.lane[from] !== to;
     const told = page.flights.filter(worth);
     for (const flight of told) if (run.irregularOf.has(flight.end)) nameIrregular(group, flight);
-    for (const flight of told) if (dropped(flight)) nameLost(group, flight);       // what was lost matters more
+    for (const flight of told) if (dropped(flight)) nameLost(group, flight);       // give lost messages priority
     for (const flight of told) if (!dropped(flight)) nameArrived(group, flight, ends(flight));
   };
-  const show = (top, bottom) => {                 // what is between these heights, and a little around it
+  const show = (top, bottom) => {                 // draw the pages between these heights, plus a margin
     for (const page of pages) {
       const near = page.bottom >= top - 300 && page.top <= bottom + 300;
       if (near && !page.drawn) drawPage(page);

@@ -1,4 +1,4 @@
-// What one does with the picture of a history: look closer, move, point, click, walk along the order, search, choose a part.
+// Interaction with the history diagram: zoom, pan, hover, select, step through the order, search, and choose a part.
 (() => {
   const one = (selector) => document.querySelector(selector), all = (selector) => [...document.querySelectorAll(selector)];
   const history = readHistory(JSON.parse(one("script.data").textContent)), { count } = history;
@@ -6,9 +6,9 @@
   const tip = one(".tip"), help = one(".help"), panel = one(".panel"), why = one(".why"), strip = one(".strip"), stage = one(".stage");
   const search = one(".bar input"), found = one(".bar output"), parts = one(".bar select");
   const idle = [...panel.childNodes], failing = history.orders.findIndex((ways) => ways[0]?.stuck >= 0);
-  const ALL = -1, INVOLVED = -2, CLIENTS = -3;    // instead of one part
-  const LEGIBLE = 52;                             // pixels: less has no room for a word
-  const MOST = 8;                                 // lines of one kind in the side
+  const ALL = -1, INVOLVED = -2, CLIENTS = -3;    // special values in place of a part number
+  const LEGIBLE = 52;                             // the least width for a label, in pixels
+  const MOST = 8;                                 // the most lines of one kind in the sidebar
   let touched = false, insisted = false, frame = 0;
 
   // ---- drawing ------------------------------------------------------------------------------------------------------------------
@@ -19,18 +19,18 @@
     return element;
   };
   const redraw = () => { frame ||= requestAnimationFrame(() => { frame = 0; settle(); chart.draw(); slide(); }); };
-  const settle = () => {                          // what is asked for, within what there is
+  const settle = () => {                          // clamp the view to the history
     const { least, most } = chart.limits();
     view.scale = clamp(view.scale, least, most);
     Object.assign(view, held(view, chart.axis().end, chart.room()));
     view.top = clamp(view.top, 0, Math.max(view.lanes.length * view.tall - (view.height - chart.HEAD), 0));
   };
-  const slide = () => {                           // the window on the strip below
+  const slide = () => {                           // position the viewport on the overview strip
     const all = chart.axis().end, width = strip.clientWidth - chart.GUTTER;
     const left = clamp(view.left / all, 0, 1), right = clamp((view.left + chart.room() / view.scale) / all, 0, 1);
     Object.assign(strip.lastChild.style, { left: `${chart.GUTTER + left * width}px`, width: `${Math.max((right - left) * width, 6)}px` });
   };
-  const drawStrip = () => {                       // how many operations are open when, in the whole history
+  const drawStrip = () => {                       // plot the number of open operations over the whole history
     const face = strip.firstChild, ratio = view.ratio, width = Math.max(strip.clientWidth, 1), tall = strip.clientHeight, pen = face.getContext("2d");
     const columns = new Float64Array(Math.max(width - chart.GUTTER, 1)), { from, end } = chart.axis(), bad = new Set(), far = new Set();
     for (let i = 0; i < count; i++) if (view.row[i] >= 0) columns[Math.min(Math.floor((from[i] / end) * columns.length), columns.length - 1)]++;
@@ -54,7 +54,7 @@
   const heighten = (factor) => { view.tall = clamp(view.tall * factor, 3, 120); redraw(); };
   const fitLanes = (least = 9) => { view.tall = clamp((view.height - chart.HEAD - 12) / Math.max(view.lanes.length, 1), least, view.anomaly >= 0 ? 130 : 46); };
   const whole = () => { view.scale = chart.limits().least; view.left = 0; fitLanes(); redraw(); };
-  const reveal = (i) => {                         // an operation into sight
+  const reveal = (i) => {                         // scroll an operation into view
     if (view.row[i] < 0) choose(ALL);
     const start = chart.axis().from[i], stop = chart.end(i), room = chart.room() / view.scale;
     if (start < view.left || Math.min(stop, start + room * 0.3) > view.left + room * 0.95) view.left = (start + Math.min(stop, start + room)) / 2 - room * 0.6;
@@ -62,17 +62,17 @@
     if (y < view.top || y + view.tall > view.top + tall) view.top = y - tall / 2;
     redraw();
   };
-  const approach = (i) => {                       // so close that the operation, what else matters and a few around can be read
+  const approach = (i) => {                       // zoom until the operation, related ones and some neighbours are legible
     if (view.row[i] < 0) choose(ALL);
     const matter = history.evidence.slice(-200).filter((one) => view.row[one] >= 0);
     const look = () => closeUp(chart.axis(), view.shown, i, matter, chart.room(), LEGIBLE);
     let found = look();
-    if (!found.clear && view.axis === "time" && !insisted) {  // what takes a moment of a long time is only seen at even distances
+    if (!found.clear && view.axis === "time" && !insisted) {  // a brief operation is visible only on the evenly spaced axis
       follow("even");
       found = look();
     }
     enclose(...found.stretch, 0.92);
-    if (view.tall < 17) {                         // words need so much; what matters is in the middle
+    if (view.tall < 17) {                         // make lanes tall enough for labels, and centre the operation
       const rows = [i, ...matter].map((one) => view.row[one]);
       view.tall = 17;
       view.top = ((Math.min(...rows) + Math.max(...rows) + 1) * view.tall - (view.height - chart.HEAD)) / 2;
@@ -81,7 +81,7 @@
     reveal(i);
   };
   const follow = (name) => { view.axis = name; press("t", name === "even"); drawStrip(); };
-  const change = (name) => {                      // the other axis, with what is in the middle still in the middle
+  const change = (name) => {                      // switch the axis, keeping the centre in place
     const middle = view.left + chart.room() / view.scale / 2, before = chart.axis();
     const order = Float64Array.from(view.shown, (i) => before.from[i]), place = clamp(rank(order, middle) - 1, 0, order.length - 1);
     const seen = Math.max(rank(order, view.left + chart.room() / view.scale) - rank(order, view.left), 1);
@@ -94,7 +94,7 @@
   };
   const press = (key, down) => { for (const button of all(`[data-key="${key}"]`)) button.classList.toggle("down", down); };
 
-  // ---- what is said -------------------------------------------------------------------------------------------------------------------
+  // ---- descriptions -------------------------------------------------------------------------------------------------------------------
   const stamp = (time) => (history.timed ? `${((time + history.origin) / 1e6).toFixed(6).replace(/0{1,3}$/, "")} s` : "");
   const positionOf = (i) => {
     const order = chart.orderOf(history.part[i]), position = order?.place.get(i);
@@ -152,7 +152,7 @@
     }
     panel.append(node("h2", "the order here, and the state after each"), trail);
   };
-  const explain = () => {                         // why the part has no order
+  const explain = () => {                         // explain why the part has no order
     const part = chart.partInSight(), chosen = part >= 0 ? part : failing, ways = history.orders[chosen] ?? [], order = chart.orderOf(chosen);
     const [name, status, note] = history.parts[chosen] ?? ["", "", ""], head = node("h2", name ? `part ${name}: ${status}` : "");
     why.replaceChildren(...(name ? [head] : []), ...(note ? [node("p", note, "facts")] : []));
@@ -160,7 +160,7 @@
     if (!order || order.stuck < 0) return;
     const size = order.list.length, state = history.text(size ? order.after[size - 1] : history.initial);
     const rows = node("ol", undefined, "reasons"), groups = new Map();
-    // Candidates with the same fate stand together, those that were going on before those that were given up.
+    // Group the candidates by reason.  Running operations come before abandoned ones.
     const open = [...order.reasons].sort(([a], [b]) => (b === order.stuck) - (a === order.stuck) || (history.outcome[a] === 2) - (history.outcome[b] === 2));
     for (const [i, words] of open) groups.set(words, [...(groups.get(words) ?? []), i]);
     for (const [words, operations] of [...groups].slice(0, MOST)) {
@@ -176,7 +176,7 @@
     told.append(node("code", state));
     why.append(told, rows);
     if (ways.length > 1) {
-      const choice = node("p", "Orders as long that end elsewhere: ", "ways");
+      const choice = node("p", "Other orders of this length: ", "ways");
       ways.forEach((way, number) => {
         const end = way.list.length ? way.after[way.list.length - 1] : history.initial;
         const button = node("button", `${number + 1}: ${history.text(end)}`, order === way ? "down" : "");
@@ -215,11 +215,11 @@
     redraw();
   };
   const visit = (i) => { if (i >= 0) { select(i); reveal(i); } };
-  const involved = () => {                        // the operations of an anomaly; if they are few, those that show it as well
+  const involved = () => {                        // the operations of an anomaly, plus those that prove it if there are few
     const [, operations, , witnesses] = history.cycles[view.anomaly] ?? [0, [], [], []], all = [...operations, ...witnesses];
     return all.length > 6 ? operations : all;
   };
-  const chosen = (part) => {                      // the operations of an anomaly, or all of their clients
+  const chosen = (part) => {                      // the operations of an anomaly, or all operations of their clients
     const operations = new Set(involved()), lanes = new Set(involved().map((i) => history.laneOf[history.process[i]]));
     return part === INVOLVED ? (i) => operations.has(i) : part === CLIENTS ? (i) => lanes.has(history.laneOf[history.process[i]]) : null;
   };
@@ -228,7 +228,7 @@
     if (parts) parts.value = part;
     view.hovered = -1;
     if (view.selected >= 0 && view.row[view.selected] < 0) view.selected = -1;
-    fitLanes(part === INVOLVED ? 72 : 9);         // edges need room, rather than that all lanes are in sight
+    fitLanes(part === INVOLVED ? 72 : 9);         // room for edges matters more than showing every lane
     drawStrip();
     explain();
     redraw();
@@ -281,7 +281,7 @@
 
   // ---- search -----------------------------------------------------------------------------------------------------------------------
   let texts = null;
-  const look = () => {                            // all words must be there, in any order
+  const look = () => {                            // match all words, in any order
     const wanted = search.value.toLowerCase().split(/\s+/).filter(Boolean);
     texts ??= Array.from({ length: count }, (_, i) => `${history.cycles.length ? `t${history.id[i]} ` : ""}${history.title(i)}`.toLowerCase());
     view.hits = [];
@@ -298,12 +298,12 @@
   };
 
   // ---- keys -------------------------------------------------------------------------------------------------------------------------
-  const first = () => {                           // where walking begins, if nothing is selected: what is in sight
+  const first = () => {                           // without a selection, stepping starts in the visible range
     const { from } = chart.axis();
     for (let i = 0; i < count; i++) if (view.row[i] >= 0 && from[i] >= view.left) return i;
     return -1;
   };
-  const walk = (way) => {                         // along the order, or else by time
+  const walk = (way) => {                         // step along the order, or by time if there is none
     if (view.selected < 0) { visit(first()); return; }
     const at = positionOf(view.selected);
     if (at) {
@@ -315,12 +315,12 @@
     if (way < 0 && order?.stuck === view.selected && order.list.length) { visit(order.list.at(-1)); return; }
     for (let i = view.selected + way; i >= 0 && i < count; i += way) if (view.row[i] >= 0) { visit(i); return; }
   };
-  const along = (way) => {                        // in one lane
+  const along = (way) => {                        // step within one lane
     if (view.selected < 0) { visit(first()); return; }
     const { list } = view.lanes[view.row[view.selected]], next = list[list.indexOf(view.selected) + way];
     if (next !== undefined) visit(next);
   };
-  const ending = () => {                          // where it goes wrong: the next such place if there are several, or else the other evidence
+  const ending = () => {                          // go to the next violation if there are several, or else to the other evidence
     const spots = history.orders.flatMap((ways, part) => (ways[0]?.stuck >= 0 && (view.part < 0 || view.part === part) ? [chart.orderOf(part).stuck] : []));
     const others = [...(history.cycles[Math.max(view.anomaly, 0)]?.[1] ?? history.evidence)].reverse();
     if (spots.length < 2) spots.push(...others.filter((i) => !spots.includes(i) && (!spots.length || view.row[i] >= 0)));
@@ -364,18 +364,18 @@
   for (const button of all("button[data-key]")) button.onclick = () => { actions[button.dataset.key](); box.focus(); };
   const numbers = new Map(Array.from(history.id, (id, i) => [id, i]));
   for (const each of all(".ring [data-op]")) each.onclick = () => visit(numbers.get(+each.dataset.op) ?? -1);
-  const enclose = (left, right, share) => {       // a stretch of time, which takes so much of the width
+  const enclose = (left, right, share) => {       // fit a time range into `share` of the width
     view.scale = chart.room() / Math.max((right - left) / share, 1e-9);
     view.left = (left + right) / 2 - chart.room() / view.scale / 2;
     redraw();
   };
-  const accuse = (number) => {                    // an anomaly: its operations, as large as all of them can be seen
+  const accuse = (number) => {                    // zoom to fit the operations of an anomaly
     view.anomaly = number;
     const operations = involved();
     if (!operations.length) return;
     choose(INVOLVED);
     const reach = () => { const { from } = chart.axis(); return [Math.min(...operations.map((i) => from[i])), Math.max(...operations.map((i) => chart.end(i)))]; };
-    // What takes a moment of a long time is only seen at even distances.
+    // Brief operations are visible only on the evenly spaced axis.
     const [first, last] = reach(), shortest = Math.min(...operations.map((i) => chart.end(i) - chart.axis().from[i]));
     if (view.axis === "time" && (shortest / (last - first)) * chart.room() < 90) follow("even");
     enclose(...reach(), 0.95);
@@ -394,21 +394,21 @@
     parts.onchange = () => { choose(+parts.value); if (+parts.value >= 0 && history.orders[+parts.value][0]?.stuck >= 0) ending(); box.focus(); };
   }
 
-  // ---- begin ------------------------------------------------------------------------------------------------------------------------
+  // ---- start-up ---------------------------------------------------------------------------------------------------------------------
   for (const each of all(".scripted")) each.hidden = false;
   for (const event of ["wheel", "pointerdown", "keydown"]) addEventListener(event, () => { touched = true; }, { capture: true, passive: true });
   const resize = (ratio = devicePixelRatio) => {
     chart.resize(Math.max(box.clientWidth, 200), Math.max(box.clientHeight, 80), ratio);
     drawStrip();
   };
-  const open = () => {                            // at the place where it goes wrong, or else everything
+  const open = () => {                            // start at the violation, or else show everything
     if (!insisted) follow(history.timed ? "time" : "even");
     whole();
     const asked = numbers.get(parseFloat(location.hash.slice(1)));
     if (asked !== undefined) { select(asked); approach(asked); return; }
     if (history.cycles.length) accuse(0);
     else if (failing >= 0 || history.evidence.length) {
-      // Of several parts that fail, the one that the verdict speaks of.
+      // If several parts fail, choose the one that the verdict names.
       const blamed = history.evidence.length ? history.part[history.evidence.at(-1)] : -1;
       const part = history.orders[blamed]?.[0]?.stuck >= 0 || failing < 0 ? blamed : failing;
       if (part >= 0 && history.parts.length > 1) choose(part);
@@ -422,7 +422,7 @@
   press("l", true);
   for (const button of all('[data-key="t"]')) button.disabled = !history.timed;
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", dress);
-  // Paper is white, and finer than a screen.
+  // Print on white, at a higher resolution than the screen.
   const print = (on) => {
     document.documentElement.classList.toggle("paper", on);
     chart.dress();
@@ -432,7 +432,7 @@
   };
   addEventListener("beforeprint", () => print(true));
   addEventListener("afterprint", () => print(false));
-  // A notebook may give the frame its size only after the script has run, so the beginning is found anew until someone moves.
+  // A notebook may size the frame after the script has run, so redo the initial view on resize until the user moves it.
   new ResizeObserver(() => {
     resize();
     if (!touched) open();

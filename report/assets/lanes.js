@@ -1,5 +1,5 @@
-// The history as arrays, and arithmetic on them: lanes, moments of effect, what is in sight, what is pointed at.  No element of a
-// page is touched here, so that tests can run it anywhere.
+// The history as arrays, and the geometry on them: lanes, linearization points, visibility and hit tests.  This file
+// does not touch the DOM, so tests can run it without a browser.
 const clamp = (value, low, high) => Math.min(Math.max(value, low), high);
 
 // The number of entries of a sorted array that are at most (or, with `strict`, less than) a value.
@@ -28,7 +28,7 @@ const readHistory = (table) => {
   }
   const truly = { from: began, to: ended, gave, end: table.ended || 1, origin: table.origin };
   const axes = { time: truly, even: null };
-  // Events at even distances: the rank of each among the calls and returns of the operations that are shown.
+  // The evenly spaced axis: each event is at its rank among the calls and returns of the shown operations.
   const evenOut = (shown) => {
     const known = [];
     for (const i of shown) { known.push(invoked[i]); if (completed[i] < Infinity) known.push(completed[i]); }
@@ -36,9 +36,9 @@ const readHistory = (table) => {
     axes.even = { from: Float64Array.from(invoked, step), to: Float64Array.from(completed, step), end: events.length + 0.5, origin: 0, events };
     axes.even.gave = Float64Array.from(gave, (time, i) => (time === Infinity ? Infinity : axes.even.from[i] + 1));
     for (const way of orders.flat()) delete way.points.even;
-    // A band has moments of time only; at even distances it begins and ends between the events around it.
+    // A band has only timestamps.  On the even axis it starts and ends between the neighbouring events.
     const times = Float64Array.from(shown.flatMap((i) => (ended[i] < Infinity ? [began[i], ended[i]] : [began[i]]))).sort();
-    axes.even.times = times;                      // of the events, which are in the order of time
+    axes.even.times = times;                      // the times of the events, ascending
     for (const band of bands) band.even = [rank(times, band.time[0], true), band.time[1] >= truly.end ? axes.even.end : rank(times, band.time[1])];
   };
   const bands = table.bands.map(([from, to, what]) => ({ what, time: [from, to < 0 ? truly.end : to] }));
@@ -51,8 +51,8 @@ const readHistory = (table) => {
     list.forEach((operation, position) => place.set(operation, position));
     return { list, after, place, stuck, more, undecided: table.parts[part][1] === "unknown", reasons: new Map(reasons), points: {} };
   }));
-  // When each operation of an order takes effect: between the earliest and the latest moment that the order leaves it, so that moments
-  // never go backwards and each lies in its bar.
+  // Choose each linearization point between the earliest and latest time that the order allows, so that the points
+  // never go backwards and each lies within its bar.
   const pointsOf = (order, name) => {
     if (order.points[name]) return order.points[name];
     const axis = axes[name], { list, stuck } = order, size = list.length, points = new Float64Array(size), last = new Float64Array(size);
@@ -66,11 +66,11 @@ const readHistory = (table) => {
   const text = (number) => (number < 0 ? "" : table.texts[number]);
   const title = (i) => `${table.processes[process[i]]} ${text(call[i])}${result[i] < 0 ? "" : ` → ${text(result[i])}`}`;
 
-  // The processes that the verdict speaks of come first where there is no room for all, and then those that could come next.
+  // If not all names fit, prefer the processes in the evidence, and then those of the candidates for the next step.
   const blamed = [...table.evidence, ...table.cycles.flatMap(([, operations]) => operations), ...orders.flatMap((ways) => ways.slice(0, 1).map(({ stuck }) => stuck))];
   const candidates = orders.flatMap((ways) => (ways[0]?.stuck >= 0 ? [...ways[0].reasons.keys()] : []));
   const named = new Set(blamed.filter((i) => i >= 0).map((i) => process[i])), besides = new Set(candidates.map((i) => process[i]));
-  // What stands beside a lane: of the processes that share it those with operations in sight, as many as there are letters for.
+  // Return a lane's label: as many of its processes with visible operations as fit.
   const labelOf = ({ list, names }, [first, last], most) => {
     const seen = list.slice(first, Math.min(last, first + 400)), weight = (name) => (named.has(name) ? 0 : besides.has(name) ? 1 : 2);
     const there = [...new Set((seen.length ? seen : list).map((i) => process[i]))].sort((a, b) => weight(a) - weight(b)).map((name) => table.processes[name]);
@@ -81,7 +81,7 @@ const readHistory = (table) => {
     return text.length + more(told).length <= most ? text + more(told) : text.length > most ? `${text.slice(0, most - 1)}…` : text;
   };
 
-  // Lanes of what is shown: the operations of each, in the order of their calls, which is that of their numbers.
+  // Return the shown operations of each lane, in invocation order.
   const laneOf = ints();
   table.lanes.forEach((processes, lane) => processes.forEach((name) => { laneOf[name] = lane; }));
   const lanesOf = (wanted) => {
@@ -95,8 +95,8 @@ const readHistory = (table) => {
   };
 };
 
-// The part of a lane that is in sight: positions in its list, from the first that has not ended before `left` to the last that has
-// begun by `right`.  In one lane operations follow each other, but those that never end may be followed by others.
+// Return the visible range of a lane's list: from the first operation that has not ended before `left` to the last that
+// has begun by `right`.  A lane's operations do not overlap, except that others may follow a pending one.
 const inSight = (list, axis, left, right) => {
   const begun = (x) => {
     let from = 0, to = list.length;
@@ -108,8 +108,8 @@ const inSight = (list, axis, left, right) => {
   return [first, begun(right)];
 };
 
-// Where to look for an operation: the stretch of an axis, and whether in it this operation and others that matter are at least `least`
-// pixels wide.  All of a short history, else what matters with what was called around the operation, else only its neighbours.
+// Choose the axis range that shows an operation, and report whether it and the related ones are at least `least` pixels
+// wide.  Try all of a short history, then the related operations with their surroundings, then only the neighbours.
 const closeUp = (axis, shown, i, matter, room, least) => {
   const { from, to } = axis, at = rank(shown, i) - 1, open = (one) => to[one] === Infinity, until = (one) => (open(one) ? from : to)[one];
   const around = (before, after, others = []) => {
@@ -126,24 +126,24 @@ const closeUp = (axis, shown, i, matter, room, least) => {
   return { stretch: found ?? stretches.at(-1), clear: found !== undefined };
 };
 
-// What a horizontal scale of `scale` pixels per unit, with `left` at the left edge, becomes when it is changed around a pixel that stays.
+// Zoom a horizontal scale (`scale` pixels per unit, `left` at the left edge) around a fixed pixel.
 const zoomed = ({ left, scale }, factor, pixel, limits) => {
   const next = clamp(scale * factor, limits.least, limits.most);
   return { scale: next, left: left + pixel / scale - pixel / next };
 };
 
-// Never so far to the side that more than a tenth of the window is empty.
+// Limit panning so that at most a tenth of the window is empty.
 const held = ({ left, scale }, end, width) => {
   const room = width / scale, margin = 0.1 * room;
   return { scale, left: room >= end ? clamp(left, end - room, 0) : clamp(left, -margin, end + margin - room) };
 };
 
-// Distances between ticks: 1, 2 or 5 times a power of ten, at least so many pixels.
+// Return a tick distance of 1, 2 or 5 times a power of ten, with a minimum in pixels.
 const tickStep = (scale, pixels, least) => {
   const wanted = Math.max(pixels / scale, least), power = 10 ** Math.floor(Math.log10(wanted));
   return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= wanted * 0.999);
 };
-// Round values of the history's own time (or numbers of events) from `left` to `right`, as places on the axis.
+// Return the axis positions of round timestamps (or event numbers) from `left` to `right`.
 const ticksOf = ({ origin }, left, right, step) => {
   const ticks = [];
   for (let value = Math.ceil((Math.max(left, 0) + origin) / step) * step; value - origin <= right; value += step) ticks.push(value - origin);
@@ -151,7 +151,7 @@ const ticksOf = ({ origin }, left, right, step) => {
 };
 const tickText = (value, step) => (value / 1e6).toFixed(clamp(Math.ceil(6 - Math.log10(step) - 1e-9), 0, 6));
 
-// The operation at a moment of a lane, `slack` units off at most; of those that never end the one that began last.
+// Return the operation of a lane within `slack` units of a time.  Among pending ones, choose the latest.
 const operationAt = (list, axis, x, slack) => {
   const [, end] = inSight(list, axis, x, x + slack);
   let best = -1, least = Infinity;
@@ -163,9 +163,9 @@ const operationAt = (list, axis, x, slack) => {
   return best;
 };
 
-// Arrows between boxes: for each step [before, after, label] where it begins, what it bends towards, where it ends, and the middle and
-// width of its label.  Where two boxes share a stretch of time, the arrow stands upright in it, each step at a place of its own; else it
-// leaves a box towards the other's lane, and comes to that from the side.  Labels keep clear of boxes, their flags and each other.
+// Route the arrows between boxes.  For each step [before, after, label], return its start, control point and end, and the
+// centre and width of its label.  If two boxes overlap in time, the arrow is vertical, with its own x for each step.  Otherwise
+// it leaves towards the other lane and enters that box from the side.  Labels avoid boxes, flags and each other.
 const arrowsOf = (boxes, steps, widthOf) => {
   const taken = [...boxes.values()].flatMap(({ left, right, top, bottom, flag }) => [[left, top, right, bottom], [left, top - 17, left + flag, top]]);
   return steps.map(([before, after, told], k) => {

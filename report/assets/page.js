@@ -1,4 +1,4 @@
-// What one does with the picture: look closer, point, click, walk from event to event, search, hide, fold.
+// Interaction with the space-time diagram: zoom, hover, select, step through events, search, filter and fold.
 (() => {
   const all = (selector) => [...document.querySelectorAll(selector)], one = (selector) => document.querySelector(selector);
   const run = readRun(JSON.parse(one("script.data").textContent)), { count, kind, lane, cause } = run;
@@ -10,8 +10,8 @@
   const HEAD = heads.offsetHeight, clamp = (value, low, high) => Math.min(Math.max(value, low), high);
   let selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
 
-  // ---- drawing anew, and keeping what one looks at where it is ----------------------------------------------------------
-  const nearest = (height) => {                   // the event nearest to a height of the screen
+  // ---- redrawing without moving the view --------------------------------------------------------------------------------
+  const nearest = (height) => {                   // the event nearest to a screen height
     let best = -1;
     for (let i = 0; i < count; i++) if (best < 0 || Math.abs(view.Y[i] - height) < Math.abs(view.Y[best] - height)) best = i;
     return best;
@@ -19,7 +19,7 @@
   const draw = (at) => {
     const anchor = at ?? nearest(scroll.scrollTop + scroll.clientHeight / 2), offset = view.Y[anchor] - scroll.scrollTop;
     view.width = scroll.clientWidth;
-    if (card) {                                   // it needs room before the rest can be placed
+    if (card) {                                   // measure the card first, since the layout leaves room for it
       card.style.left = `${view.axis + 10}px`;
       card.style.width = `${clamp(scroll.clientWidth - view.axis - 24, 240, 860)}px`;
       view.room = card.offsetHeight + 26;
@@ -46,7 +46,7 @@
     drawing.show(top, top + scroll.clientHeight);
     frame.style.top = (100 * top) / tall + "%";
     frame.style.height = (100 * scroll.clientHeight) / tall + "%";
-    const states = run.lanes.map(() => ["", ""]); // what each host was at the top of what is in sight
+    const states = run.lanes.map(() => ["", ""]); // each host's state at the top of the visible range
     for (const [number, style, from, to, told, , named] of run.spans) {
       const covers = view.Y[from] <= top + 40 && view.Y[to] > top + 40;
       if (covers && (told || style === "n") && states[number][1] !== "down") states[number] = [shortened(told, named), style];
@@ -59,7 +59,7 @@
     draw(anchor);
   };
   const widen = (wanted) => { view.spread = clamp(wanted, 0.25, 8); draw(); };
-  const whole = () => {                           // the scale at which everything is in sight
+  const whole = () => {                           // the scale at which the whole run fits
     const most = scroll.clientHeight - HEAD - view.room;
     return view.scale * Math.max(most / (view.height - view.room), 0.01);
   };
@@ -72,7 +72,7 @@
     look();
   };
 
-  // ---- what is pointed at, what is selected -------------------------------------------------------------------------------
+  // ---- hover and selection ------------------------------------------------------------------------------------------------
   const overlay = () => {
     over.replaceChildren();
     for (const i of hits) if (visible(i)) put(over, "circle", { class: "found", cx: spot(i), cy: view.Y[i], r: 6 });
@@ -102,7 +102,7 @@
     const share = length ? clamp(((px - x1) * dx + (py - y1) * dy) / length, 0, 1) : 0;
     return Math.hypot(px - x1 - share * dx, py - y1 - share * dy);
   };
-  const reach = (i) => {                          // the line that stands for an event
+  const reach = (i) => {                          // the line that represents an event
     const flight = run.flightOf.get(i), x = spot(i), y = view.Y[i];
     return flight ? drawing.ends(flight) : [x, kind[i] === "complete" && cause[i] >= 0 ? view.Y[cause[i]] : y, x, y];
   };
@@ -177,7 +177,7 @@
 
   // ---- search and filters -----------------------------------------------------------------------------------------------------
   let texts = null;
-  const search = () => {                          // all words must be there, in any order
+  const search = () => {                          // match all words, in any order
     const wanted = box.value.toLowerCase().split(/\s+/).filter(Boolean);
     texts ??= Array.from({ length: count }, (_, i) => `${kind[i]} ${run.title(i)} ${run.host(i)} ${run.summary(i)}`.toLowerCase());
     hits = [];
@@ -196,7 +196,7 @@
     search();
     draw();
   };
-  const isolate = (input) => {                    // only this one of its row, or all of them again
+  const isolate = (input) => {                    // check only this box of its row, or all boxes again
     const row = filters.filter((other) => other.closest("div") === input.closest("div"));
     const alone = row.every((other) => other.checked === (other === input));
     for (const other of row) other.checked = alone || other === input;
@@ -205,7 +205,7 @@
 
   // ---- keys -------------------------------------------------------------------------------------------------------------------
   const visit = (i, where) => { if (i >= 0) { select(i); go(i, where); } };
-  const step = (forward, wanted) => {             // to the next event, from the selection or else from the top of what is in sight
+  const step = (forward, wanted) => {             // go to the next event after the selection, or from the top of the view
     const top = view.Y.findIndex((y) => y >= scroll.scrollTop + 30), way = forward ? 1 : -1;
     let i = selected >= 0 ? selected + way : forward ? top : top - 1;
     while (i >= 0 && i < count && !wanted(i)) i += way;
@@ -243,7 +243,7 @@
     "]": () => widen(view.spread * 1.25),
     "[": () => widen(view.spread / 1.25),
     0: () => { view.spread = 1; zoom(normal); },
-    f: () => {                                    // a few times, since what folds depends on the scale
+    f: () => {                                    // repeat, because folding depends on the scale
       view.spread = 1;
       for (let round = 0; round < 4; round++) zoom(whole());
       scroll.scrollTop = 0;
@@ -277,11 +277,11 @@
   box.oninput = search;
   help.onclick = () => { help.hidden = true; };
 
-  // ---- begin ------------------------------------------------------------------------------------------------------------------
+  // ---- start-up ---------------------------------------------------------------------------------------------------------------
   for (const each of all(".scripted")) each.hidden = false;
   const touch = () => { touched = true; };
   for (const event of ["wheel", "pointerdown", "keydown"]) addEventListener(event, touch, { capture: true, passive: true });
-  if (card) {                                     // the faults that had a part in it
+  if (card) {                                     // list the faults in the violation's causal past
     const seen = run.pastOf(run.violation), list = card.querySelector(".bearing");
     const bearing = run.strikes.filter((strike) => seen[strike[0]]);
     for (const [place, what] of bearing) list.append(details.link(place, `${(run.time[place] / 1e6).toFixed(3)} s  ${what}`));
@@ -289,7 +289,7 @@
   }
   const first = run.place.get(+location.hash.slice(1) || -1) ?? run.violation;
   focus(first);
-  // A notebook may give the frame its size only after the script has run, so the beginning is found anew until someone moves.
+  // A notebook may size the frame after the script has run, so redo the initial view on resize until the user moves it.
   new ResizeObserver(() => {
     if (touched) { draw(); return; }
     view.scale = 1;

@@ -1,5 +1,5 @@
-// The run as the page's table tells it (`diagram.py` says how): events as parallel arrays, what each of them says,
-// which messages flew where, and what came before what.
+// Decode the page's table (see `spacetime_data.py`): the events as parallel arrays, their details,
+// the flights of messages, and the happened-before relation.
 "use strict";
 const readRun = (table) => {
   const count = table.count, column = (fill) => new Int32Array(count).fill(fill);
@@ -16,7 +16,7 @@ const readRun = (table) => {
   const lane = column(-1), cause = column(-1), before = column(-1), type = column(-1), routine = new Uint8Array(count);
   const index = column(0), numbers = column(0), counter = column(0);
   const isFlight = (i) => cause[i] >= 0 && (kind[i] === "deliver" || kind[i] === "drop");
-  const said = (i, j) => {                        // what event i says under its j-th key
+  const said = (i, j) => {                        // the value of event i's j-th key
     const texts = shape[i].texts;
     if (texts[j] < 0) return String(counter[i]);
     let at = numbers[i];
@@ -24,7 +24,7 @@ const readRun = (table) => {
     return table.texts[texts[j]].replace(/\t/g, () => table.events[at++]);
   };
   const counters = new Map();
-  const tally = (i) => {                          // a counter that goes on by one is not written down
+  const tally = (i) => {                          // restore a counter that was omitted because it grew by one
     const j = shape[i].keys.indexOf("boundary"), key = kind[i] + " " + lane[i];
     if (j < 0) return;
     counter[i] = shape[i].texts[j] >= 0 ? +said(i, j) || 0 : (counters.get(key) ?? 0) + 1;
@@ -44,7 +44,7 @@ const readRun = (table) => {
       at += s.numbers;
       if (s.sends >= 0) { type[i] = s.sends >> 1; routine[i] = s.sends & 1; }
       else if (isFlight(i)) { type[i] = type[cause[i]]; routine[i] = routine[cause[i]]; }
-      // A drop happens to the message, not to the host it was meant for.
+      // A drop belongs to the message, not to its destination host.
       if (lane[i] >= 0 && kind[i] !== "drop") { before[i] = latest.get(lane[i]) ?? -1; latest.set(lane[i], i); }
       tally(i);
       shift = shifts.get(i) ?? shift;
@@ -53,21 +53,21 @@ const readRun = (table) => {
   }
   const place = new Map(Array.from(index, (value, i) => [value, i]));
 
-  // ---- what events say ------------------------------------------------------------------------------------------------
+  // ---- event details --------------------------------------------------------------------------------------------------
   const fields = (i) => shape[i].keys.map((key, j) => [key, said(i, j)]);
   const field = (i, key) => { const j = shape[i].keys.indexOf(key); return j < 0 ? "" : said(i, j); };
   const host = (i) => (lane[i] < 0 ? "" : lanes[lane[i]].name);
   const stamp = (t) => (t / 1e6).toFixed(6).replace(/0{1,3}$/, "") + " s";
   const millis = (i) => ((time[i] - time[cause[i]]) / 1e3).toFixed(3) + " ms";
   const typeName = (i) => table.types[type[i]];
-  const body = (i) => {                           // what a send said, as a call: issue(7), AppendReply(term=1)
+  const body = (i) => {                           // a send's body, formatted as a call: issue(7), AppendReply(term=1)
     const name = typeName(i), text = field(i, "body");
     if (text === name || text.startsWith(name + "(")) return text;
     if (text === `('${name}')`) return name;
     if (text.startsWith(`('${name}', `)) return `${name}(${text.slice(name.length + 5)}`;
     return text.startsWith(`'${name}`) ? text : `${name} ${text}`;
   };
-  const parts = (text) => {                       // what a call says, cut at its own commas
+  const parts = (text) => {                       // split a call at its top-level commas
     const found = [];
     let depth = 0, quote = "", start = text.indexOf("(") + 1;
     for (let k = start - 1; k >= 0 && k < text.length; k++) {
@@ -81,7 +81,7 @@ const readRun = (table) => {
     }
     return found;
   };
-  const briefs = () => {                          // messages without what the previous one of the type on the link said too
+  const briefs = () => {                          // omit fields that repeat the previous message of that type on the link
     const latest = new Map(), found = new Map(), name = (part) => part.split("=")[0];
     for (let i = 0; i < count; i++) {
       if (kind[i] !== "send") continue;
@@ -102,7 +102,7 @@ const readRun = (table) => {
     if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)}` : ""}`;
     return fields(i).map(([key, value]) => (kind[i] === "observe" ? `${key}=${value}` : value)).join("  ");
   };
-  const state = (i) => {                          // what its host had observed of itself by then
+  const state = (i) => {                          // the observations of the event's host up to that event
     const known = new Map();
     for (let j = 0; j <= i; j++) {
       if (lane[j] !== lane[i]) continue;
@@ -112,7 +112,7 @@ const readRun = (table) => {
     return [...known];
   };
 
-  // ---- every flight of every message; `end` is -1 for one that is still in the air when the run ends ---------------------
+  // ---- flights of messages; `end` is -1 if one is still in flight when the run ends --------------------------------------
   const flights = [], landed = new Uint8Array(count);
   const meant = (i) => laneOf.get(field(i, "to")) ?? lane[i];
   for (let i = 0; i < count; i++) {
@@ -138,8 +138,8 @@ const readRun = (table) => {
   };
 
   // ---- happened before ----------------------------------------------------------------------------------------------------
-  // A fault had a part in a past if a host that it struck did anything there afterwards, or a message to or from it was lost, or if
-  // the host was still down, paused or cut off in the end: silence counts as well.
+  // A fault belongs to a causal past if an affected host later has an event in it, if a message to or from that host was lost, or
+  // if the host was still down, paused or partitioned at the end.  A silent host influences a run too.
   const bears = ([at, , , struck, hosts], seen, last) => {
     if (!struck || seen[at]) return struck;
     for (let i = at + 1; i < count; i++) {
@@ -149,8 +149,8 @@ const readRun = (table) => {
     return table.spans.some(([, , from, to]) => lasting([from, to])) || table.cuts.some(lasting);
   };
 
-  // 1: in the past of one of these events, by program order and cause; 2: a message from there that never arrived; 3: a fault that
-  // had a part in it, and what it did.
+  // Marks: 1 is in the past of one of these events, by program order and cause.  2 is a message from that past that never
+  // arrived.  3 is a fault that belongs to the past, or one of its effects.
   const past = (events) => {
     const seen = new Uint8Array(count), stack = [...events], last = Math.max(...events);
     for (const i of events) seen[i] = 1;
@@ -165,7 +165,7 @@ const readRun = (table) => {
     for (let i = 0; i < last; i++) if (!seen[i] && (bearing.has(i) || bearing.has(cause[i]))) seen[i] = 3;
     return seen;
   };
-  // A verdict rests on everything that it speaks of.
+  // The causal past of a verdict is that of all its evidence.
   const pastOf = (i) => past(i === table.violation ? [i, ...evidenceOf.keys()] : [i]);
   return {
     ...table, table, lanes, time, y, kind, lane, cause, before, index, type, routine, place, flights, flightOf, operationOf, strikeOf,

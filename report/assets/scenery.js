@@ -1,16 +1,16 @@
-// What is always there, whatever is in sight: axis, lanes, cuts, operations, faults, marks, evidence.  Texts are placed in the
-// order of their weight, so that what matters most finds room first.
+// Draw the static layer: axis, lanes, partitions, operations, faults, marks and evidence.  Labels are placed in order
+// of importance, so that the most important ones find room.
 const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
   const { label } = room, { Y, axis } = view;
   const x = (lane) => view.x[lane], there = (lane) => Number.isFinite(view.x[lane]);
   const rect = (parent, style, left, top, width, height, more) => (
     put(parent, "rect", { class: style, x: left, y: top, width, height: Math.max(height, 1), ...more }));
   const faded = (i) => (inPast(i) ? "" : " faded");
-  const close = view.scale >= 0.5;                // texts that matter are forced only where there is some room at all
+  const close = view.scale >= 0.5;                // force important labels only if the zoom leaves some room
 
   // ---- time ---------------------------------------------------------------------------------------------------------------
   const STEPS = [100, 10, 5, 1, 0.5, 0.1, 0.05, 0.01, 0.005, 0.001, 0.0005, 0.0001], APART = 44;
-  const moments = () => {                         // [seconds, top, bottom] of every moment at which something is
+  const moments = () => {                         // [seconds, top, bottom] of every instant that has events
     const found = [[0, 0, 0]];
     for (let i = 0; i < run.count; i++) {
       const seconds = run.time[i] / 1e6, last = found.at(-1);
@@ -20,7 +20,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
     if (run.ended > found.at(-1)[0]) found.push([run.ended, Y[run.count], Y[run.count]]);
     return found;
   };
-  const ticks = () => {                           // round times, the roundest first, wherever they stand apart
+  const ticks = () => {                           // place round times, the roundest first, where they do not collide
     const known = moments(), chosen = [], span = known.at(-1)[0];
     const folded = (y) => view.folds.some(({ top, bottom }) => y > top && y < bottom);
     const rank = (y) => {
@@ -50,14 +50,14 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       const seconds = String(+time.toFixed(4));
       put(grid, "text", { class: "tick", x: axis - 7, y: y + 3.5 }, seconds.includes(".") ? `${seconds} s` : `${seconds}.0 s`);
     }
-    for (let y = 16; y < view.height; y += 1100) {                   // lane names again and again, for paper only
+    for (let y = 16; y < view.height; y += 1100) {                   // repeat the lane names, for printing
       for (const { number, name } of run.lanes) if (there(number)) put(grid, "text", { class: "again", x: x(number), y }, name);
     }
     for (let i = 0; i < run.count; i++) {
       if (run.kind[i] !== "calm") continue;
       put(grid, "path", { class: "calm", d: `M${axis} ${fix(Y[i])}H${fix(view.right)}` });
       room.line(axis, Y[i], view.right, Y[i]);
-      label(words, "calm: all faults end", [[axis + 8, Y[i] - 4], [view.right - 8, Y[i] - 4, "end"]], { style: "calm" });
+      label(words, "recovery: all faults end", [[axis + 8, Y[i] - 4], [view.right - 8, Y[i] - 4, "end"]], { style: "calm" });
     }
   };
   const paintFolds = () => {
@@ -81,7 +81,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
   };
 
   // ---- lanes --------------------------------------------------------------------------------------------------------------
-  const WIDTH = { l: 10, c: 8, f: 4, n: 2 };      // leads, would like to, any other role, none
+  const WIDTH = { l: 10, c: 8, f: 4, n: 2 };      // leader, candidate, other role, no role
   const paintLanes = () => {
     for (const { number, client } of run.lanes) {
       if (client && there(number)) rect(shapes, "clientlane", x(number) - 0.5, 0, 1, view.height - 12);
@@ -93,7 +93,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       else rect(shapes, `band ${kind}`, x(lane) - 8, top, 16, tall);
     }
   };
-  const paintRoles = () => {                      // a role where it begins; a mere change of term only where there is room
+  const paintRoles = () => {                      // label each new role, and a new term only if there is room
     const before = new Map();
     for (const [lane, kind, from, , told, term, named] of [...run.spans].sort((a, b) => a[2] - b[2])) {
       if (!there(lane) || !WIDTH[kind] || !told) continue;
@@ -114,7 +114,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       label(words, told, [[x(lane) - 11, Y[from] + 14, "end"], [x(lane) + 11, Y[from] + 22]], { style: "halt", size: 9.5 });
     }
   };
-  const paintHalo = () => {                       // how far down each lane the past reaches
+  const paintHalo = () => {                       // shade each lane as far as the causal past reaches
     const reach = new Map();
     for (let i = 0; view.past && i < run.count; i++) {
       if (view.past[i] === 1 && run.lane[i] >= 0) reach.set(run.lane[i], Math.max(reach.get(run.lane[i]) ?? 0, Y[i]));
@@ -122,7 +122,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
     for (const [lane, bottom] of reach) if (there(lane)) rect(shapes, "halo", x(lane) - 12, 0, 24, bottom, { rx: 6 });
   };
 
-  // ---- partitions: a wall around what was cut off, chevrons in the direction in which nothing got through -------------------
+  // ---- partitions: a wall around the isolated hosts, with chevrons in the blocked direction ---------------------------------
   const chevrons = (way, left, top, bottom) => {
     let path = "";
     for (let y = top + 3; y < bottom - 8; y += 16) {
@@ -168,7 +168,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       rect(shapes, `op ${outcome}${rank}${end < 0 ? " open" : ""}${dim}`, x(lane) - 4.5, top, 9, bottom - top);
     }
   };
-  const nameOperations = (wanted) => {            // what was called where it begins, what came of it where it ends
+  const nameOperations = (wanted) => {            // label the call at an operation's start and the result at its end
     for (const { lane, end, outcome, call, result, rank, top, bottom, dim } of operations) {
       if (Boolean(rank) !== wanted) continue;
       const left = x(lane) + (rank ? 12 : 9), style = `optext${rank}${dim}`, ended = { style: `${style} ${outcome}` };
@@ -182,7 +182,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
     }
   };
 
-  // ---- faults and what they did ---------------------------------------------------------------------------------------------
+  // ---- faults and their effects ---------------------------------------------------------------------------------------------
   const paintFaults = () => {
     for (const strike of run.strikes) {
       const [place, , , struck, hosts] = strike, y = Y[place], left = axis + 15;
@@ -193,7 +193,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       mark(words, struck ? "bolt" : "dud", axis + 7, y, dim.trim());
       if (view.scale < 0.04) continue;
       const [called, told] = view.tells(strike);
-      // Below whatever struck at the same moment.
+      // Place it below other faults injected at the same time.
       const spots = [0, 1, 2, 3].map((down) => [left, y + 4 + 12 * down * (called.length + told.length)]);
       const spot = label(words, called, spots, { style, size: 10.5, bold: true, force: close });
       if (spot) label(words, told, [[left, spot[1] + 12 * called.length]], { style: style + " sub", size: 10 });
@@ -216,7 +216,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
     }
   };
 
-  // ---- evidence: numbers at what the verdict speaks of, the same as in its words ----------------------------------------------
+  // ---- evidence: the same numbers as in the verdict's text --------------------------------------------------------------------
   const begins = new Map(run.spans.filter(([, kind, , , told]) => WIDTH[kind] && told).map(([, , from, , told]) => [from, told]));
   const paintEvidence = () => {
     if (run.violation >= 0) put(shapes, "path", { class: "violation", d: `M${axis} ${fix(Y[run.violation])}H${fix(view.right)}` });

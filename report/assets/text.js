@@ -1,4 +1,4 @@
-// Elements, and texts that know how wide they are and where there is room for them.
+// Create elements, measure labels, and find free space for them.
 const fix = (value) => Math.round(value * 10) / 10;
 const put = (parent, tag, attributes, text) => {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
@@ -18,7 +18,7 @@ const wide = (text, size, bold) => {
   }
   return widths.get(key);
 };
-const fit = (text, most, size, bold) => {         // as much of a text as `most` pixels hold
+const fit = (text, most, size, bold) => {         // truncate a text to `most` pixels
   if (wide(text, size, bold) <= most) return text;
   let low = 0, high = text.length;
   while (low < high) {
@@ -27,7 +27,7 @@ const fit = (text, most, size, bold) => {         // as much of a text as `most`
   }
   return low ? text.slice(0, low).trimEnd() + "…" : "";
 };
-const wrap = (text, most, size, lines, bold) => { // in at most so many lines, broken at spaces
+const wrap = (text, most, size, lines, bold) => { // wrap at spaces into at most `lines` lines
   const out = [];
   for (let rest = text; rest && out.length < lines;) {
     let part = fit(rest, most, size, bold);
@@ -41,7 +41,7 @@ const wrap = (text, most, size, lines, bold) => { // in at most so many lines, b
   return out;
 };
 
-// Which stretches of which rows of a picture are taken by text, and where lines run that texts should keep clear of.
+// Track the parts of each row that labels occupy, and the lines that labels should avoid.
 const makeRoom = () => {
   const rows = new Map(), ROW = 3, strips = new Map(), STRIP = 16;
   const span = (y) => {
@@ -61,7 +61,7 @@ const makeRoom = () => {
       strips.get(strip).push(known);
     }
   };
-  const crossed = (x, y, width, own) => {         // by a line through the letters, other than its own
+  const crossed = (x, y, width, own) => {         // whether a line other than `own` runs through the label
     const hits = ({ x: x1, y: y1, left, right, slope, whose }) => {
       const from = Math.max(left, x), to = Math.min(right, x + width);
       if (whose === own || from >= to) return false;
@@ -73,8 +73,8 @@ const makeRoom = () => {
     }
     return false;
   };
-  // Lines of text at the first of some spots, [x, y, anchor], that is free, and clear of lines but those of `own`; failing that
-  // at one that is free, unless `clear`; `force` puts them at the first anyway.  Returns the spot.
+  // Place lines of text at the first spot [x, y, anchor] that is free and crossed by no line except `own`.  Otherwise use any
+  // free spot, unless `clear` is set.  `force` falls back to the first spot.  Return the chosen spot.
   const label = (parent, text, spots, options = {}) => {
     const { style = "", size = 10, bold = false, most = 1e4, force = false, own, clear = false } = options;
     const lines = [text].flat().map((line) => fit(line, most, size, bold)).filter(Boolean), row = size + 1.5;

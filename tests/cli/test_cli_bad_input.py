@@ -96,7 +96,7 @@ def test_every_truncation_of_a_schedule_is_refused(killpoint: Killpoint) -> None
 
 
 @pytest.mark.parametrize("content", [b"", b"\xff\xfe\x00", b"[]", b"null", b"3", b'"text"', b"{}", b"[" * 100_000, b"\x00" * 5000])
-def test_what_is_no_schedule_at_all_is_refused(killpoint: Killpoint, content: bytes) -> None:
+def test_a_file_that_is_not_a_schedule_is_refused(killpoint: Killpoint, content: bytes) -> None:
     Path("bad.json").write_bytes(content)
     assert "bad.json" in complaint(killpoint, "replay", "bad.json")
 
@@ -187,9 +187,9 @@ def test_usage_that_makes_no_sense_is_refused(killpoint: Killpoint, arguments: t
     assert expected in complaint(killpoint, *arguments)
 
 
-def test_a_moment_that_is_no_time_is_refused(killpoint: Killpoint) -> None:
+def test_a_malformed_time_is_refused(killpoint: Killpoint) -> None:
     Path("bad.json").write_text(codec.encode(GOOD))
-    assert "--until: 'soon' is no time: write 3.2s, 350ms or a number" in complaint(killpoint, "replay", "bad.json", "--until", "soon")
+    assert "--until: 'soon' is not a time: write 3.2s, 350ms or a" in complaint(killpoint, "replay", "bad.json", "--until", "soon")
 
 
 def test_a_page_that_cannot_be_written_is_refused(killpoint: Killpoint) -> None:
@@ -356,7 +356,7 @@ def test_json_does_not_change_how_bad_input_is_answered(killpoint: Killpoint) ->
         _ = killpoint("replay", "bad.json", "--json").document
 
 
-def test_what_is_read_is_not_written_over(killpoint: Killpoint) -> None:
+def test_the_input_file_is_not_overwritten(killpoint: Killpoint) -> None:
     Path("bad.edn").write_text("{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value nil}\n")
     codec.write(Path("bad.json"), GOOD)
     before = Path("bad.edn").read_text(), Path("bad.json").read_text()

@@ -44,7 +44,7 @@ def test_a_call_that_did_not_begin_says_why(killpoint: Killpoint) -> None:
     ]
 
 
-def test_what_comes_after_a_violation_did_not_happen(killpoint: Killpoint) -> None:
+def test_actions_after_a_violation_are_shown_as_not_run(killpoint: Killpoint) -> None:
     lines = told(
         killpoint,
         FORGETFUL,
@@ -63,7 +63,7 @@ def test_what_comes_after_a_violation_did_not_happen(killpoint: Killpoint) -> No
     ]
 
 
-def test_the_end_of_all_faults_has_a_line_where_it_ends_any(killpoint: Killpoint) -> None:
+def test_the_end_of_all_faults_is_listed_only_if_one_was_active(killpoint: Killpoint) -> None:
     pause = Inject(0.5, faults.Pause(target="n1", duration=1.9))
     assert told(killpoint, FORGETFUL, pause, Call(0.6, "c1", "read")) == [
         "0.500 s pause n1 until all faults end injected on n1",
@@ -79,7 +79,7 @@ def test_the_end_of_all_faults_has_a_line_where_it_ends_any(killpoint: Killpoint
     assert told(killpoint, FORGETFUL, Call(0.6, "c1", "read")) == ["0.600 s c1 read"]
 
 
-def test_the_trace_says_what_became_of_a_fault_that_did_nothing(killpoint: Killpoint) -> None:
+def test_the_trace_explains_a_fault_without_effect(killpoint: Killpoint) -> None:
     actions = [Inject(at, faults.Kill(target=target, duration=0.5)) for at, target in ((0.1, "n1"), (0.2, "n2"), (0.3, "n1"))]
     codec.write(Path("idle.json"), Schedule(REGISTER, seed=1, actions=tuple(actions)))
     lines = killpoint("replay", "idle.json").out.splitlines()
@@ -91,7 +91,7 @@ def test_the_trace_says_what_became_of_a_fault_that_did_nothing(killpoint: Killp
     ]
 
 
-def test_a_call_says_whom_it_asked(killpoint: Killpoint) -> None:
+def test_a_call_lists_its_recipients(killpoint: Killpoint) -> None:
     """A read draws its replica itself, so that its arguments do not tell."""
     reads = [Call(0.2 + place / 10, "c1", "read") for place in range(6)]
     lines = told(killpoint, REGISTER, Call(0.1, "c1", "write", {"value": 1}), *reads)
@@ -103,7 +103,7 @@ def test_a_call_says_whom_it_asked(killpoint: Killpoint) -> None:
     assert "asked" not in " ".join(told(killpoint, FORGETFUL, Call(0.1, "c1", "read"))), "there is one server only"
 
 
-def test_who_explores_is_told_whom_calls_asked(killpoint: Killpoint) -> None:
+def test_explore_lists_the_recipients_of_calls(killpoint: Killpoint) -> None:
     out = killpoint("explore", REGISTER, "--seed", 3).out
     calls = re.findall(r"^ +\d\.\d{3} s  c\d (?:read|write \d+)(.*)$", out, re.MULTILINE)
     assert len(calls) >= 2

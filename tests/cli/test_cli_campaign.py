@@ -89,7 +89,7 @@ def test_results_of_another_campaign_or_of_changed_code_are_not_mixed(killpoint:
     assert "whose code has changed" in killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 8, "--results", "found.db").err
 
 
-def test_a_file_that_is_taken_away_meanwhile_ends_the_campaign_with_a_sentence(
+def test_deleting_the_results_file_ends_the_campaign_with_an_error(
     killpoint: Killpoint, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     added = Results.add
@@ -174,7 +174,7 @@ def test_workers_that_cannot_load_the_scenario_are_named(killpoint: Killpoint, c
     assert "the licence is missing" in ended.err
 
 
-def test_an_address_at_which_nobody_answers_is_told_soon(killpoint: Killpoint) -> None:
+def test_an_unreachable_scheduler_is_reported_quickly(killpoint: Killpoint) -> None:
     pytest.importorskip("distributed")
     began = time.monotonic()
     ended = killpoint("explore", REGISTER, "--examples", 8, "--dask", "tcp://127.0.0.1:1")

@@ -121,7 +121,7 @@ def files(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("name", ["Mine", "made"])
-def test_a_specification_of_ones_own_is_found_by_its_place(killpoint: Killpoint, name: str) -> None:
+def test_a_custom_specification_is_found_by_its_path(killpoint: Killpoint, name: str) -> None:
     for reference in (f"own.py:{name}", f"own:{name}"):
         ended = killpoint("check", "h.edn", "--model", reference)
         assert (ended.code, ended.err) == (0, "")
@@ -161,7 +161,7 @@ def test_the_specification_in_the_documentation_works(killpoint: Killpoint) -> N
         ("own.py:Fails", "Fails.step failed, asked for 0 write(1) -> 1 (invoked at event 0) in the state None: KeyError: 'write' ("),
     ],
 )
-def test_what_is_wrong_with_ones_own_is_said_in_a_sentence(killpoint: Killpoint, reference: str, words: str) -> None:
+def test_a_broken_custom_specification_gets_a_short_error(killpoint: Killpoint, reference: str, words: str) -> None:
     Path("broken.py").write_text("x = 1\nx / 0\n")
     ended = killpoint("check", "h.edn", "--model", reference)
     assert (ended.code, ended.out) == (3, "")
@@ -170,7 +170,7 @@ def test_what_is_wrong_with_ones_own_is_said_in_a_sentence(killpoint: Killpoint,
 
 
 @pytest.mark.parametrize("name", ["Sleeps", "Stubborn", "Once", "SleepsBefore", "SleepsReducing"])
-def test_the_deadline_ends_whatever_ones_own_does(killpoint: Killpoint, name: str) -> None:
+def test_the_timeout_stops_any_custom_specification(killpoint: Killpoint, name: str) -> None:
     began = time.monotonic()
     ended = killpoint("check", "h.edn", "--model", f"own.py:{name}", "--timeout", "0.2")
     assert time.monotonic() - began < 50
@@ -179,14 +179,14 @@ def test_the_deadline_ends_whatever_ones_own_does(killpoint: Killpoint, name: st
     assert signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
 
 
-def test_memory_ends_it_too(killpoint: Killpoint) -> None:
+def test_the_memory_limit_stops_a_check(killpoint: Killpoint) -> None:
     ended = killpoint("check", "h.edn", "--model", "own.py:Eats", "--memory", str(int(resident_megabytes() + 60)))
     assert ended.code == 2
     assert "Linearizable(Eats) is undecided: not decided within" in ended.out
     assert "MB of memory, which depends on the machine" in ended.out
 
 
-def test_a_pipe_that_nobody_writes_to_is_not_waited_for(killpoint: Killpoint) -> None:
+def test_a_pipe_without_a_writer_does_not_block(killpoint: Killpoint) -> None:
     os.mkfifo("pipe")
     ended = killpoint("check", "pipe", "--model", "register", "--json")
     assert (ended.code, "this is a pipe, not a file" in ended.err) == (3, True)
@@ -215,7 +215,7 @@ def test_standard_input_that_does_not_end_is_not_waited_for(killpoint: Killpoint
 
 
 @pytest.mark.parametrize("wrong", [["--timeout", "0"], ["--memory", "-1"], ["--memory", "much"], ["--memory", "nan"]])
-def test_limits_that_are_none_are_refused(killpoint: Killpoint, wrong: list[str]) -> None:
+def test_invalid_limits_are_refused(killpoint: Killpoint, wrong: list[str]) -> None:
     ended = killpoint("check", "h.edn", "--model", "register", *wrong)
     assert ended.code == 3
     assert "is not a positive number of" in ended.err
@@ -230,7 +230,7 @@ def in_a_process_of_its_own(*arguments: str, given: str | None = None) -> tuple[
 
 
 @pytest.mark.parametrize("name", ["Counts", "Bare"])
-def test_what_no_signal_ends_is_killed(name: str) -> None:
+def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
     """A call into C that never looks up, and a bare `except:` in a loop."""
     Path("own.py").write_text(OWN.replace("class Stubborn", "class Bare").replace("except Exception:", "except:"))
     code, out, _err = in_a_process_of_its_own("check", "h.edn", "--model", f"own.py:{name}", "--timeout", "0.3")
@@ -243,14 +243,14 @@ def test_what_no_signal_ends_is_killed(name: str) -> None:
 @pytest.mark.parametrize(
     ("death", "how"), [("os._exit(0)", "ended with exit code 0"), ("os.kill(os.getpid(), 9)", "was ended by signal 9")]
 )
-def test_what_ends_by_itself_in_the_child_is_no_verdict(death: str, how: str) -> None:
+def test_a_child_that_exits_early_gives_no_verdict(death: str, how: str) -> None:
     Path("own.py").write_text("import os\n" + OWN.replace("return {}[call.function]", death))
     code, out, err = in_a_process_of_its_own("check", "h.edn", "--model", "own.py:Fails")
     assert (code, out) == (3, "")
     assert err == f"killpoint: the process that asked the specification {how}, without an answer\n"
 
 
-def test_in_another_thread_the_clock_is_looked_at_between_turns() -> None:
+def test_in_another_thread_the_deadline_is_polled() -> None:
     """No signal can be had there."""
     lines = [f"{{:process {p}, :type :{kind}, :f :add, :value 1}}" for kind in ("invoke", "ok") for p in range(30)]
     lines[30:30] = [f"{{:process {90 + p}, :type :{kind}, :f :read, :value {99 + p}}}" for kind in ("invoke", "ok") for p in range(3)]
@@ -280,7 +280,7 @@ def test_limits_may_be_nested() -> None:
     assert signal.getsignal(signal.SIGALRM) is signal.SIG_DFL
 
 
-def test_what_the_interpreter_swallows_comes_again_at_once_and_in_silence(capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_swallowed_interrupt_is_raised_again_silently(capfd: pytest.CaptureFixture[str]) -> None:
     """The first tick after the limit falls into `__del__`, where nothing can be raised."""
 
     class Slow:
@@ -314,7 +314,7 @@ def test_memory_is_measured() -> None:
 
 
 @pytest.mark.parametrize(("wider", "limit"), [(0.1, 0.2), (0.2, 0.1)])
-def test_who_heard_of_a_limit_is_not_interrupted_by_the_next(wider: float, limit: float) -> None:
+def test_handling_one_limit_is_not_interrupted_by_another(wider: float, limit: float) -> None:
     """What was found must not be lost while a long search is cleared away."""
     with Limits(wider, grace=0.1):
         began = time.monotonic()
@@ -332,7 +332,7 @@ def test_who_heard_of_a_limit_is_not_interrupted_by_the_next(wider: float, limit
             pass
 
 
-def test_somebody_elses_alarm_goes_off_when_it_would_have() -> None:
+def test_an_existing_alarm_still_fires_on_time() -> None:
     """As that of a test runner, which gives a test a minute."""
     heard: list[int] = []
     before = signal.signal(signal.SIGALRM, lambda number, _frame: heard.append(number))

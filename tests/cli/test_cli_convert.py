@@ -87,7 +87,7 @@ def test_the_history_of_a_run_goes_to_other_checkers(killpoint: Killpoint, folde
         (("gap.edn", "out", "--to", "edn"), "killpoint: gap.edn, line 2: index 1 is missing: the history is incomplete"),
     ],
 )
-def test_what_cannot_be_converted(killpoint: Killpoint, folder: Path, arguments: tuple[str, ...], sentence: str) -> None:
+def test_unconvertible_histories_are_refused(killpoint: Killpoint, folder: Path, arguments: tuple[str, ...], sentence: str) -> None:
     (folder / "h.edn").write_text(HISTORY)
     (folder / "q.edn").write_text(HISTORY.replace(":write", ":enqueue").replace(":read", ":dequeue"))
     (folder / "gap.edn").write_text("".join(HISTORY.splitlines(keepends=True)[:3:2]))
@@ -98,7 +98,7 @@ def test_what_cannot_be_converted(killpoint: Killpoint, folder: Path, arguments:
     assert not (folder / "out").exists()
 
 
-def test_gaps_are_forgiven_if_they_are_told_of(killpoint: Killpoint, folder: Path) -> None:
+def test_the_gaps_option_allows_missing_indices(killpoint: Killpoint, folder: Path) -> None:
     (folder / "gap.edn").write_text(HISTORY.replace(":index 4", ":index 40"))
     ended = killpoint("check", "gap.edn", "--model", "register")
     assert ended.code == 3
@@ -116,7 +116,7 @@ def test_a_packed_file_is_checked(killpoint: Killpoint, folder: Path) -> None:
     assert ended.err == "killpoint: h.edn: the gzip file ends too early: it seems to be truncated\n"
 
 
-def test_what_is_no_file_is_no_history(killpoint: Killpoint, folder: Path) -> None:
+def test_a_path_that_is_not_a_file_is_refused(killpoint: Killpoint, folder: Path) -> None:
     os.mkfifo(folder / "pipe")
     for path in ("pipe", "/dev/zero"):
         ended = killpoint("check", path, "--model", "register")
@@ -136,7 +136,7 @@ def test_reading_can_be_interrupted(killpoint: Killpoint, folder: Path, monkeypa
     assert not (folder / "out").exists()
 
 
-def test_a_bar_is_shown_where_somebody_sees_it_and_gone_at_the_end(folder: Path) -> None:
+def test_a_progress_bar_appears_on_a_terminal_and_is_removed(folder: Path) -> None:
     code = (
         "import sys, killpoint.cli.read_progress as reading\n"
         "reading.PATIENCE = -1.0\n"
@@ -156,7 +156,7 @@ def test_a_bar_is_shown_where_somebody_sees_it_and_gone_at_the_end(folder: Path)
     assert piped.stderr == b""
 
 
-def test_what_follows_long_reading_is_told_as_well(folder: Path) -> None:
+def test_steps_after_a_long_read_are_reported(folder: Path) -> None:
     code = (
         "import sys, killpoint.cli.read_progress as reading\n"
         "reading.LONG = -1.0\n"

@@ -184,7 +184,7 @@ def test_a_change_at_the_prompt_is_reported(debug: Killpoint) -> None:
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (("--break-at", "soon"), "--break-at: 'soon' is no time"),
+        (("--break-at", "soon"), "--break-at: 'soon' is not a time"),
         (("--break-at", "2", "--host", "n1"), "n1 runs no code between 2.000000 s and the end of the run"),
         (("--break-at", "0", "--host", "n7"), "there is no host 'n7'; there are n1, c1"),
         (("--host", "n1"), "add --break-at T or --pdb"),
@@ -349,7 +349,7 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
         assert "had failed before, and passed" not in ended.out
 
 
-def test_a_fixed_bug_gets_no_warning_even_if_a_fault_never_struck() -> None:
+def test_a_fixed_bug_gets_no_warning_even_if_a_fault_was_never_injected() -> None:
     path = save_failure(Inject(0.0, KILL, Boundary("n1", "saved", ordinal=9)), *LOST)
     change_scenario("message.reply(self.value)", "message.reply(self.value or 1)")
     run = api.load(path)

@@ -21,7 +21,7 @@ def block(language: str) -> str:
     return found[1]
 
 
-def test_the_documentation_shows_what_is_said(killpoint: Killpoint) -> None:
+def test_the_documentation_matches_the_output(killpoint: Killpoint) -> None:
     Path("history.edn").write_text(block("clojure"))
     command, _, shown = block("console").partition("\n")
     assert killpoint(*command.removeprefix("$ killpoint ").split()).out == shown
@@ -35,7 +35,7 @@ def test_the_page_says_what_the_terminal_says(killpoint: Killpoint) -> None:
     assert [row.replace("&gt;", ">") for row in rows[: len(said) - 2]] == [line.removeprefix("    ") for line in said[1:-1]]
 
 
-def test_long_lines_are_broken_between_words_for_who_reads_them(capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_lines_are_wrapped_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     lines = ["short", "    ww  T1 appended 3 to x before T0 appended 4"]
     show(lines, fitted=True)
     assert capsys.readouterr().out.splitlines() == lines, "what goes into a file or a pipe stays as it is"

@@ -29,7 +29,7 @@ def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) 
 
 
 def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Killpoint) -> None:
-    ended = killpoint("explore", REGISTER, "--seed", 3, "--verbose")
+    ended = killpoint("explore", REGISTER, "--seed", 3)
     assert ended.code == 1
     (path,) = Path(".killpoint").iterdir()
     assert "Linearizable(Register) fails: " in ended.out
@@ -39,7 +39,7 @@ def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Ki
     assert killpoint("replay", path).code == 1
 
 
-def test_other_faults_than_the_scenarios_own_strike_and_are_kept_when_it_goes_on(
+def test_the_faults_option_applies_and_is_kept_in_the_resume_command(
     killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--faults", "clock-skew,slow-cpu", "--verbose")
@@ -48,7 +48,7 @@ def test_other_faults_than_the_scenarios_own_strike_and_are_kept_when_it_goes_on
     assert re.search(r"slow-cpu +[1-9]", ended.out)
     assert "pause" not in ended.out
     with interrupted_after(3, monkeypatch):
-        ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 500, "--faults", "slow-cpu,pause", "--verbose")
+        ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 500, "--faults", "slow-cpu,pause")
     assert "--faults slow-cpu,pause --start 2" in ended.out
 
 
@@ -69,7 +69,7 @@ def test_json_is_one_document_and_nothing_else(killpoint: Killpoint) -> None:
     assert filed.failure.digest == failure["digest"]
 
 
-def test_what_is_found_does_not_depend_on_the_run(killpoint: Killpoint) -> None:
+def test_the_same_seed_finds_the_same_failure(killpoint: Killpoint) -> None:
     def found(out: str) -> object:
         failure = killpoint("explore", REGISTER, "--seed", 4, "--json", "--out", out).document["failure"]
         assert isinstance(failure, dict)
@@ -138,7 +138,7 @@ def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint)
     assert re.search(r"valid +invalid +unknown", killpoint(*arguments, "--out", "full", "--verbose").out)
 
 
-def test_a_host_that_is_gone_for_good_is_named_and_the_closing_line_points_there(killpoint: Killpoint) -> None:
+def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
     Path("half_gone.py").write_text(HALF_GONE)
     ended = killpoint("explore", "half_gone.py:HalfGone", "--examples", 3)
     assert ended.code == 0
@@ -146,7 +146,7 @@ def test_a_host_that_is_gone_for_good_is_named_and_the_closing_line_points_there
     assert "verdict valid  1 of 1 property held, but not everything was tested (see above)" in ended.out
 
 
-def test_in_a_pipe_progress_is_told_in_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.Pulse", partial(Pulse, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = ended.err.splitlines()
@@ -170,7 +170,7 @@ def test_a_budget_holds_for_all_schedules(killpoint: Killpoint) -> None:
     assert codec.read(path).schedule.budget == "unlimited"
 
 
-def test_ctrl_c_keeps_what_was_found_and_says_how_to_go_on(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_keeps_the_results_and_prints_a_resume_command(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = ("explore", "explore_scenarios.py:OneServer", "--seed", 2, "--examples", 30, "--budget", "quorum-safe")
     with interrupted_after(8, monkeypatch):
         ended = killpoint(*arguments)
@@ -270,7 +270,7 @@ class Judged(OneServer):
 """
 
 
-def test_ctrl_c_ends_a_judgement_that_would_not_end(killpoint: Killpoint) -> None:
+def test_ctrl_c_stops_an_endless_check(killpoint: Killpoint) -> None:
     Path("endless.py").write_text(ENDLESS.format(pressed=True))
     ended = killpoint("explore", "endless.py:Judged")
     assert ended.code == 130
@@ -280,7 +280,7 @@ def test_ctrl_c_ends_a_judgement_that_would_not_end(killpoint: Killpoint) -> Non
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_a_judgement_that_would_not_end_is_unknown_and_exploring_goes_on(killpoint: Killpoint, monkeypatch, jobs: int) -> None:
+def test_an_endless_check_is_unknown_and_the_campaign_continues(killpoint: Killpoint, monkeypatch, jobs: int) -> None:
     monkeypatch.setenv("KILLPOINT_JUDGING", "0.01")
     Path("endless.py").write_text(ENDLESS.format(pressed=False))
     ended = killpoint("explore", "endless.py:Judged", "--examples", 3, "--jobs", jobs, "--json")
@@ -298,7 +298,7 @@ def test_one_hard_history_does_not_use_up_the_default_minute(killpoint: Killpoin
     assert ended.document["summary"]["properties"]["Endless"] == {"unknown": 3}
 
 
-def test_a_limit_of_judging_that_is_no_number_is_refused(killpoint: Killpoint, monkeypatch) -> None:
+def test_a_malformed_check_time_limit_is_refused(killpoint: Killpoint, monkeypatch) -> None:
     monkeypatch.setenv("KILLPOINT_JUDGING", "soon")
     ended = killpoint("explore", "explore_scenarios.py:OneServer")
     assert (ended.code, ended.out) == (3, "")
@@ -319,7 +319,7 @@ def test_the_module_can_be_run(folder: Path) -> None:
     assert ended.stderr == ""
 
 
-def test_a_fault_that_cannot_strike_is_named_before_the_run_with_what_would(killpoint: Killpoint) -> None:
+def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "partition,kill")
     assert "partition cannot strike, as " in ended.err
     assert "flap and swizzle cut a host off" in ended.err
@@ -344,7 +344,7 @@ class Asked(Hopeful):
 """
 
 
-def test_progress_that_has_nothing_to_look_at_is_named_before_the_run(killpoint: Killpoint, folder: Path) -> None:
+def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpoint: Killpoint, folder: Path) -> None:
     (folder / "hopeful.py").write_text(HOPEFUL, "utf-8")
     assert "Progress cannot fail: " in killpoint("explore", "hopeful.py:Hopeful", "--examples", 1).err
     assert "Progress cannot fail: " not in killpoint("explore", "hopeful.py:Asked", "--examples", 1).err

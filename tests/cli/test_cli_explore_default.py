@@ -37,7 +37,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
 
 @pytest.mark.usefixtures("minute")
 @pytest.mark.parametrize("jobs", [1, 2])
-def test_it_goes_on_for_a_while_and_says_how_to_go_on(capsys: pytest.CaptureFixture[str], jobs: int) -> None:
+def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytest.CaptureFixture[str], jobs: int) -> None:
     began = time.monotonic()
     code, out = explored(capsys, ONE_SERVER, "--seed", "2", "--jobs", str(jobs))
     assert code == 0
@@ -75,7 +75,7 @@ def saved(name: str = "ReplicatedRegister-1.json", **changes: object) -> Path:
     return path
 
 
-def test_what_failed_before_is_tried_first(capsys: pytest.CaptureFixture[str]) -> None:
+def test_saved_failures_run_first(capsys: pytest.CaptureFixture[str]) -> None:
     path = saved()
     code, out = explored(capsys, REGISTER, "--seed", "8")
     assert code == 1
@@ -89,7 +89,7 @@ def test_what_failed_before_is_tried_first(capsys: pytest.CaptureFixture[str]) -
     assert (again["file"], again["found_at"]) == (str(path), None)
 
 
-def test_what_failed_under_other_faults_than_those_chosen_now_is_not_tried(capsys: pytest.CaptureFixture[str]) -> None:
+def test_saved_failures_with_excluded_faults_are_skipped(capsys: pytest.CaptureFixture[str]) -> None:
     saved()
     _, out = explored(capsys, REGISTER, "--seed", "8", "--faults", "pause")
     assert "Has failed before" not in out
@@ -97,7 +97,7 @@ def test_what_failed_under_other_faults_than_those_chosen_now_is_not_tried(capsy
     assert "Has failed before" in out
 
 
-def test_with_a_number_of_schedules_it_is_as_if_nothing_had_been_saved(killpoint: Killpoint) -> None:
+def test_the_examples_option_ignores_saved_failures(killpoint: Killpoint) -> None:
     saved()
     summary = killpoint("explore", REGISTER, "--examples", 1, "--json").document["summary"]
     assert isinstance(summary, dict)
@@ -105,7 +105,7 @@ def test_with_a_number_of_schedules_it_is_as_if_nothing_had_been_saved(killpoint
 
 
 @pytest.mark.usefixtures("minute")
-def test_what_passes_now_is_counted_and_exploring_goes_on(capsys: pytest.CaptureFixture[str]) -> None:
+def test_fixed_failures_are_counted_and_the_campaign_continues(capsys: pytest.CaptureFixture[str]) -> None:
     saved("a.json", scenario=ONE_SERVER, actions=STALE.actions[1:3])
     Path(".killpoint/notes.json").write_text("{}")
     code, out = explored(capsys, ONE_SERVER, "--seed", "1")

@@ -32,14 +32,14 @@ def test_a_linearizable_history_is_valid(killpoint: Killpoint) -> None:
     assert (document["status"], document["model"], document["file"]) == ("valid", "register", "h.edn")
 
 
-def test_who_names_no_model_is_told_which_would_do(killpoint: Killpoint) -> None:
+def test_a_missing_model_gets_suggestions(killpoint: Killpoint) -> None:
     Path("h.edn").write_text(LINEARIZABLE)
     ended = killpoint("check", "h.edn")
     assert ended.code == 3
     assert ended.err.endswith("say what h.edn is a history of, with one of register, cas-register, causal-reverse\n")
 
 
-def test_who_names_a_model_that_does_not_fit_is_told_which_would_do(killpoint: Killpoint) -> None:
+def test_a_mismatched_model_gets_suggestions(killpoint: Killpoint) -> None:
     Path("h.edn").write_text(LINEARIZABLE.replace("write", "broadcast"))
     assert killpoint("check", "h.edn").err.endswith("with one of set-final, set-full\n")
     assert killpoint("check", "h.edn", "--model", "set").err.endswith("is it a history of another model (set-final, set-full) than set?\n")
@@ -153,7 +153,7 @@ WRITE_SKEW = """\
 """
 
 
-def test_transactions_are_judged_by_a_level_of_isolation(killpoint: Killpoint) -> None:
+def test_transactions_are_checked_at_an_isolation_level(killpoint: Killpoint) -> None:
     Path("h.edn").write_text(WRITE_SKEW)
     ended = killpoint("check", "h.edn", "--model", "list-append")
     assert ended.code == 1
@@ -220,7 +220,7 @@ FLAGS = """\
         ("causal", 0, "SessionGuarantee(causal, Register by key)"),
     ],
 )
-def test_what_is_weaker_than_linearizable_may_be_asked_for(killpoint: Killpoint, consistency: str, code: int, name: str) -> None:
+def test_weaker_consistency_models_can_be_selected(killpoint: Killpoint, consistency: str, code: int, name: str) -> None:
     """Both raise their flags, and neither sees the other's: each read is of one version back, and 0.1 s or 0.5 s old."""
     Path("h.edn").write_text(FLAGS)
     ended = killpoint("check", "h.edn", "--model", "register", "--consistency", consistency)
@@ -244,7 +244,7 @@ def test_models_are_listed(killpoint: Killpoint) -> None:
     assert set(killpoint("check", "--list", "--json").document) == {line.split()[0] for line in ended.out.splitlines()}
 
 
-def test_scenarios_are_listed_with_what_they_are_made_of(killpoint: Killpoint) -> None:
+def test_scenarios_are_listed_with_their_parts(killpoint: Killpoint) -> None:
     ended = killpoint("scenarios")
     assert ended.code == 0
     assert "civictrust" in ended.out
@@ -255,7 +255,7 @@ def test_scenarios_are_listed_with_what_they_are_made_of(killpoint: Killpoint) -
     assert "compromise-key" in found["faults"]
 
 
-def test_the_kinds_of_fault_are_listed_and_told_of(killpoint: Killpoint) -> None:
+def test_fault_kinds_are_listed_and_described(killpoint: Killpoint) -> None:
     ended = killpoint("faults")
     assert ended.code == 0
     listed = {line.split()[0] for line in ended.out.splitlines()}

@@ -34,7 +34,7 @@ def found(killpoint: Killpoint) -> Path:
     return path
 
 
-def test_a_replay_tells_events_schedule_verdict_and_comparison(killpoint: Killpoint) -> None:
+def test_a_replay_prints_events_schedule_verdict_and_comparison(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     ended = killpoint("replay", "lost.json")
     assert ended.code == 1
@@ -72,7 +72,7 @@ def test_a_schedule_that_passes_now_says_so_and_returns_0(killpoint: Killpoint) 
     assert "Passes now, but not the identical run (the scenario's code has changed); digest " in ended.out
 
 
-def test_until_stops_the_story_and_shows_every_host_at_that_moment(killpoint: Killpoint) -> None:
+def test_until_cuts_the_listing_and_shows_host_states(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     ended = killpoint("replay", "lost.json", "--until", "250ms")
     assert "restart" not in ended.out
@@ -81,7 +81,7 @@ def test_until_stops_the_story_and_shows_every_host_at_that_moment(killpoint: Ki
     assert re.search(r"^    c1 +up", ended.out, re.MULTILINE)
 
 
-def test_all_tells_messages_too(killpoint: Killpoint) -> None:
+def test_all_lists_messages_too(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     assert " deliver " not in killpoint("replay", "lost.json").out
     assert " deliver " in killpoint("replay", "lost.json", "--all").out
@@ -117,7 +117,7 @@ def test_a_replay_works_from_another_folder(killpoint: Killpoint, found: Path, m
     assert "Same failure, the identical run" in killpoint("replay", path).out
 
 
-def test_a_time_copied_from_the_listing_includes_what_stands_there(killpoint: Killpoint) -> None:
+def test_a_time_copied_from_the_listing_includes_its_event(killpoint: Killpoint) -> None:
     """Times under noise have more digits than are shown."""
     codec.write(Path("lost.json"), LOST.replace(noise=Noise(latency=1.0)))
     listing = [line.split() for line in killpoint("replay", "lost.json", "--all").out.splitlines()]
@@ -153,7 +153,7 @@ def test_an_explanation_shows_none_as_an_answer() -> None:
     assert any(line.endswith("send to c1, body None") for line in explained.words)
 
 
-def test_a_host_that_the_run_does_not_have_is_answered_with_those_that_it_has() -> None:
+def test_an_unknown_host_error_lists_the_hosts() -> None:
     codec.write(Path("lost.json"), LOST)
     with pytest.raises(UnknownHostError) as caught:
         _ = api.load("lost.json").at("0.25 s").hosts["nope"]

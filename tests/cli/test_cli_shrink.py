@@ -50,7 +50,7 @@ def test_shrinking_that_used_up_its_runs_says_so_and_can_go_on(killpoint: Killpo
     assert "to 3 (" in killpoint("shrink", path).out
 
 
-def test_shrinking_goes_on_with_what_was_not_tried_yet(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     killpoint("shrink", saved())
     (path,) = Path().glob("long-*.json")
     tried: list[Schedule] = []
@@ -79,7 +79,7 @@ def test_interrupting_keeps_the_smallest_so_far(killpoint: Killpoint, monkeypatc
     assert len(codec.read(next(Path().glob("long-*.json"))).schedule.actions) < 22
 
 
-def test_a_schedule_that_does_not_fail_is_no_input(killpoint: Killpoint) -> None:
+def test_a_passing_schedule_is_refused(killpoint: Killpoint) -> None:
     codec.write(Path("fine.json"), LONG.replace(actions=LONG.actions[:3]))
     ended = killpoint("shrink", "fine.json")
     assert ended.code == 3

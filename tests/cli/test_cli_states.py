@@ -38,7 +38,7 @@ def space(killpoint):
     Path("space.py").write_text(SPACE)
 
 
-def test_a_wrong_state_is_told_with_what_leads_to_it(killpoint):
+def test_a_violation_is_printed_with_its_path(killpoint):
     ended = killpoint("states", "space.py:Steps", "--set", "most=1")
     assert ended.code == 1
     assert ended.out.splitlines() == [

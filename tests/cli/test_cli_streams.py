@@ -23,7 +23,7 @@ def shell(folder: Path, command: str, **environment: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_what_cannot_be_written_is_said_in_a_sentence(command: str, tmp_path: Path) -> None:
+def test_unwritable_output_gets_a_short_error(command: str, tmp_path: Path) -> None:
     code, told = shell(tmp_path, f"killpoint {command} >&-")
     assert code == 3
     assert told == "killpoint: standard output cannot be written: Bad file descriptor\n"
@@ -35,7 +35,7 @@ def test_what_cannot_be_written_is_said_in_a_sentence(command: str, tmp_path: Pa
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_reader_that_has_gone_hears_no_complaints_and_is_taken_for_no_verdict(command: str, tmp_path: Path) -> None:
+def test_a_broken_pipe_is_silent_and_has_its_own_exit_code(command: str, tmp_path: Path) -> None:
     read, write = os.pipe()
     os.close(read)
     (tmp_path / "h.jsonl").write_text(HISTORY)
@@ -51,7 +51,7 @@ def test_a_file_does_not_take_the_place_of_a_closed_stream(tmp_path: Path) -> No
     assert (tmp_path / "out.edn").read_text().startswith("{")
 
 
-def test_a_file_called_like_a_module_of_python_takes_nobodys_place(tmp_path: Path) -> None:
+def test_a_local_file_does_not_shadow_a_standard_module(tmp_path: Path) -> None:
     for name in ("random.py", "html.py", "queue.py"):
         (tmp_path / name).write_text("class Mine: pass\n")
     (tmp_path / "h.jsonl").write_text('{"process":0,"type":"invoke","f":"read"}\n{"process":0,"type":"ok","f":"read","value":null}\n')

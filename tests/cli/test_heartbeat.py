@@ -32,7 +32,7 @@ def beats(times: list[float], **options: object) -> tuple[Heartbeat, list[str]]:
     return Heartbeat(told.append, clock=lambda: next(clock), **options), told
 
 
-def test_what_goes_on_is_told_after_five_seconds_and_then_every_ten() -> None:
+def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None:
     heartbeat, told = beats([0.0, 4.0, 5.0, 14.0, 15.5, 24.0, 26.0])
     heartbeat.begin("schedule 3")
     for _ in range(6):
@@ -41,7 +41,7 @@ def test_what_goes_on_is_told_after_five_seconds_and_then_every_ten() -> None:
     assert told == [f"schedule 3 for {seconds} s, {here}" for seconds in (5, 16, 26)]
 
 
-def test_what_tells_of_itself_is_not_told_twice() -> None:
+def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
     heartbeat, told = beats([0.0, 50.0, 60.0, 70.0], tells=lambda: True)
     heartbeat.begin("schedule 3")
     heartbeat.sampler.look(sys._getframe())
@@ -50,7 +50,7 @@ def test_what_tells_of_itself_is_not_told_twice() -> None:
     assert told == []
 
 
-def test_few_schedules_a_second_are_told_with_where_the_time_went() -> None:
+def test_a_slow_campaign_reports_its_bottleneck() -> None:
     found = {"serve (store.py)": 70, "the simulation itself": 25, "judging": 5}
     assert why_slow(20, 10.0, found) == "2.0 schedules a second: 70 % of the time went to serve (store.py), 25 % to the simulation itself."
     assert why_slow(200, 10.0, found) == ""

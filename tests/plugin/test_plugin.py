@@ -85,7 +85,7 @@ def failing_line(result: pytest.RunResult) -> tuple[str, str]:
     return found[1], found[2]
 
 
-def test_a_failure_is_told_without_tracebacks_and_with_a_line_to_paste(project: pytest.Pytester) -> None:
+def test_a_failure_has_a_replay_command_and_no_traceback(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1")
     result.assert_outcomes(failed=1, passed=1)
     text = result.stdout.str()
@@ -101,7 +101,7 @@ def test_a_failure_is_told_without_tracebacks_and_with_a_line_to_paste(project: 
     assert "Replayed: .killpoint/TestRegister-" in again.stdout.str()
 
 
-def test_where_failures_are_not_shown_the_lines_to_paste_are(project: pytest.Pytester) -> None:
+def test_replay_commands_are_shown_even_without_tracebacks(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1", "--tb=no")
     assert "Linearizable" not in result.stdout.str().partition("short test summary")[0]
     assert "- killpoint -" in result.stdout.str()
@@ -151,7 +151,7 @@ def test_saved_schedules_that_no_test_replays_are_named_without_failing(project:
     )
 
 
-def test_who_runs_only_some_tests_hears_nothing_of_schedules_that_others_may_replay(project: pytest.Pytester) -> None:
+def test_a_partial_session_reports_no_orphaned_schedules(project: pytest.Pytester) -> None:
     saved(project, ".killpoint/TestOfAnotherFile-0123abcd.json")
     assert never_replayed(project.runpytest_inprocess("test_example.py", "-k", "something_else")) == []
     assert never_replayed(project.runpytest_inprocess("--ignore=elsewhere", "-k", "something_else")) == []
@@ -160,7 +160,7 @@ def test_who_runs_only_some_tests_hears_nothing_of_schedules_that_others_may_rep
     assert never_replayed(project.runpytest_inprocess("-k", "something_else")) == []
 
 
-def test_a_scenario_with_a_slip_is_refused_where_its_machine_is_made(project: pytest.Pytester) -> None:
+def test_a_malformed_scenario_is_refused_when_its_machine_is_created(project: pytest.Pytester) -> None:
     slip = "class Slip(ReplicatedRegister):\n    fault = ReplicatedRegister.faults\n\nTestRegister"
     project.makepyfile(test_example=EXAMPLE.replace("TestRegister", slip).replace("machine(ReplicatedRegister)", "machine(Slip)"))
     result = project.runpytest_inprocess("-k", "invariants")
@@ -203,7 +203,7 @@ def test_properties_of_the_report_hold_schedule_and_command(project: pytest.Pyte
     assert re.search(r"failed: killpoint_summary = \d+ schedules?, ", text)
 
 
-def test_what_was_never_tried_is_told_even_if_the_test_passes(project: pytest.Pytester) -> None:
+def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None:
     project.makepyfile(
         test_example="""
         from killpoint import Failed, Scenario, machine, operation
@@ -278,7 +278,7 @@ class Misjudged(Refusing):
     properties: ClassVar = [Misjudging()]
 
 
-def test_a_property_that_cannot_judge_is_told_in_one_sentence() -> None:
+def test_a_property_that_raises_gets_a_short_error() -> None:
     with use(Options(examples=2, test="TestIt")), pytest.raises(AuthorError) as refused:
         machine(Misjudged).TestCase("runTest").runTest()
     told = str(refused.value)
@@ -286,7 +286,7 @@ def test_a_property_that_cannot_judge_is_told_in_one_sentence() -> None:
     assert told.endswith("a Verdict.  This was schedule 1 of TestIt; --killpoint-seed=0 --killpoint-examples=2 gives it again")
 
 
-def test_where_a_property_cannot_judge_the_seed_is_told_although_the_header_is_not(project: pytest.Pytester) -> None:
+def test_a_property_that_raises_shows_the_seed_without_the_header(project: pytest.Pytester) -> None:
     silent = "class Silent:\n    name = 'Silent'\n    def start(self): return self\n    def feed(self, event): pass\n"
     silent += "    def finish(self): pass\n\n\nclass Broken(ReplicatedRegister):\n    properties = [Silent()]\n\n\nTestRegister"
     text = EXAMPLE.replace("TestRegister", silent).replace("machine(ReplicatedRegister)", "machine(Broken)")

@@ -73,7 +73,7 @@ def test_a_cluster_that_a_test_leaves_open_is_checked_and_saved(project):
     assert "cluster.py" not in result.stdout.str()
 
 
-def test_a_schedule_whose_faults_no_longer_strike_is_reported(project):
+def test_a_schedule_whose_faults_are_no_longer_injected_is_reported(project):
     script = "c = Cluster(Correct); c.kill('n1', at='before-store'); c.start('write'); c.finish(); c.save('tests/schedules/kept.json')"
     (project.path / "sub" / "make.py").write_text(HEAD + script)
     assert project.runpython(project.path / "sub" / "make.py").ret == 0

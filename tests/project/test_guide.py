@@ -92,7 +92,7 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
 MIX = "faults.kills() | faults.power_losses()"
 
 
-def test_the_fault_of_ones_own_strikes_and_finds_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_custom_fault_is_injected_and_finds_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
     for fixed in (False, True):
         text = (EXAMPLE.replace(BUG, FIX) if fixed else EXAMPLE).replace(MIX, "outages")
@@ -137,7 +137,7 @@ def test_the_queue_keeps_its_promises(tmp_path: Path, monkeypatch: pytest.Monkey
     assert search(jobs(tmp_path, monkeypatch), seed=0, examples=30) is None
 
 
-def test_the_property_of_ones_own_catches_what_falls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_custom_property_catches_a_decrease(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     falling = jobs(tmp_path, monkeypatch, ("len(answers)", "len(jobs)"))
     record = search(falling, seed=0, examples=30)
     assert record is not None
@@ -146,7 +146,7 @@ def test_the_property_of_ones_own_catches_what_falls(tmp_path: Path, monkeypatch
     assert len(shrink(falling, record).record.schedule.actions) == 2
 
 
-def test_the_specification_of_ones_own_catches_a_lost_job(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_custom_specification_catches_a_lost_job(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     forgetful = jobs(tmp_path, monkeypatch, ("faults.pauses()", "faults.pauses() | faults.kills()"))
     record = search(forgetful, seed=0, examples=30)
     assert record is not None
@@ -156,7 +156,7 @@ def test_the_specification_of_ones_own_catches_a_lost_job(tmp_path: Path, monkey
 
 
 @pytest.mark.parametrize("aware", [True, False])
-def test_the_property_of_ones_own_takes_a_restart_for_a_beginning(
+def test_the_custom_property_resets_after_a_restart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool
 ) -> None:
     unaware = ("before.incarnation != event.incarnation or ", "")

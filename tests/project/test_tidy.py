@@ -165,7 +165,7 @@ def test_pictures_are_drawn_from_records() -> None:
             assert is_in(target, "report", "sim", "properties"), f"{name} imports {target}"
 
 
-def test_the_face_knows_no_system() -> None:
+def test_the_public_api_imports_no_bundled_system() -> None:
     for name, target in arrows("killpoint"):
         assert not is_in(target, "model"), f"{name} imports {target}: scenarios are found by their entry points"
 

@@ -40,7 +40,7 @@ def script(tmp_path: Path) -> Path:
     return path
 
 
-def test_coverage_reports_each_module_once_and_where_it_stands(script: Path, tmp_path: Path) -> None:
+def test_coverage_reports_each_module_once_under_its_source_path(script: Path, tmp_path: Path) -> None:
     data = f"--data-file={tmp_path / 'coverage'}"
     run = python("-m", "coverage", "run", data, str(script))
     assert run.returncode == 0, run.stderr

@@ -33,7 +33,7 @@ def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None
         assert all(archive.read(name) == (ROOT / name).read_bytes() for name in names)
 
 
-def test_the_wheel_holds_what_is_no_module(distribution: Path) -> None:
+def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
     files = [path for folder in ("assets", "templates") for path in (ROOT / "report" / folder).iterdir()]
     assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
     with wheel(distribution) as archive:

@@ -39,7 +39,7 @@ def test_the_same_history_makes_the_same_bytes() -> None:
     assert page_of(STALE) == PAGE
 
 
-def test_times_begin_at_the_first_event_and_nothing_is_lost() -> None:
+def test_times_are_relative_to_the_first_event_and_lossless() -> None:
     data, found = table_of(PAGE), rows(PAGE)
     assert data.timed
     assert data.origin == 10_000_000
@@ -105,7 +105,7 @@ def test_an_empty_history_has_a_page_too() -> None:
     assert table_of(page_of(History([]))).columns == []
 
 
-def test_nothing_of_a_history_becomes_markup() -> None:
+def test_history_text_is_escaped() -> None:
     history = history_of(
         [(HOSTILE, HOSTILE, HOSTILE, HOSTILE, 0.0, 1.0), ("p", "write", HOSTILE, None, 2.0, 3.0)], [(0.5, HOSTILE, HOSTILE)]
     )
@@ -160,13 +160,13 @@ def test_jepsens_numbers_go_up_by_the_number_of_clients() -> None:
     assert lanes_of(made) == [["0", "5", "10"], ["1"], ["2"], ["3"], ["4"]]
 
 
-def test_who_has_not_given_up_is_nobodys_earlier_name() -> None:
+def test_a_waiting_process_is_not_treated_as_retired() -> None:
     both = [operation("0", 0, None), operation("1", 1, 2)]
     assert lanes_of(both) == [["0", "1"]]
     assert lanes_of([msgspec.structs.replace(both[0], completed_at=0.5), both[1]]) == [["0"], ["1"]]
 
 
-def test_numbers_that_nobody_left_have_lanes_of_their_own() -> None:
+def test_unrelated_process_numbers_get_their_own_lanes() -> None:
     made = [operation("0", 0, 1), operation("5", 2, 3), operation("7", 4, None)]
     assert lanes_of(made) == [["0"], ["5"], ["7"]]
 
@@ -237,7 +237,7 @@ def test_a_cycle_is_a_figure_with_an_edge_for_each_step() -> None:
     assert "T1 (a, event 4): read x = [1], append 2 to y -&gt; ok" in page
 
 
-def test_keys_that_are_judged_by_themselves_are_parts_of_the_picture(tmp_path: Path) -> None:
+def test_independent_keys_are_drawn_as_parts(tmp_path: Path) -> None:
     """Of three keys the second lost an element."""
     lines, path = [], tmp_path / "sets.edn"
     for key, found in ((1, "[5]"), (2, "[]"), (3, "[5]")):
@@ -253,7 +253,7 @@ def test_keys_that_are_judged_by_themselves_are_parts_of_the_picture(tmp_path: P
 @pytest.mark.parametrize(
     ("consistency", "marked", "orders"), [("sequential", [], 0), ("k-atomic=2", [], 0), ("k-atomic=1", [0, 1], 0), (None, [0, 1], 1)]
 )
-def test_a_weaker_model_marks_what_it_forbids_and_no_more(tmp_path: Path, consistency: str | None, marked: list[int], orders: int) -> None:
+def test_a_weaker_model_marks_only_its_own_evidence(tmp_path: Path, consistency: str | None, marked: list[int], orders: int) -> None:
     """A read of nothing after a write: it is old, which some models allow."""
     path = tmp_path / "old.edn"
     calls = [(0, "write", "1", "1"), (1, "read", "nil", "nil")]
@@ -263,7 +263,7 @@ def test_a_weaker_model_marks_what_it_forbids_and_no_more(tmp_path: Path, consis
     assert (table.evidence, len(table.orders)) == (marked, orders)
 
 
-def test_an_order_that_goes_with_real_time_explains_weaker_models_too(tmp_path: Path) -> None:
+def test_a_linearization_is_drawn_for_weaker_models_too(tmp_path: Path) -> None:
     path = tmp_path / "new.edn"
     lines = (":invoke, :f :write, :value 1", ":ok, :f :write, :value 1", ":invoke, :f :read, :value nil", ":ok, :f :read, :value 1")
     path.write_text("\n".join(f"{{:process 0, :type {line}}}" for line in lines))
@@ -271,7 +271,7 @@ def test_an_order_that_goes_with_real_time_explains_weaker_models_too(tmp_path: 
     assert [_places(order.operations) for (order,) in table.orders] == [[0, 1]]
 
 
-def test_what_a_transaction_read_is_only_shown_if_it_is_known() -> None:
+def test_unknown_reads_of_a_transaction_are_not_shown() -> None:
     pending = msgspec.structs.replace(SKEW[1], outcome=Outcome.INFO, result=None, completed=None)
     assert deeds(pending) == ["read x", "append 2 to y"]
     assert deeds(msgspec.structs.replace(pending, argument=7)) == []

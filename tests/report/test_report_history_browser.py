@@ -111,7 +111,7 @@ def test_the_page_gives_the_times_that_the_terminal_gives(tmp_path: Path) -> Non
 
 
 @needs_browser
-def test_what_was_not_decided_is_not_called_impossible_nor_marked_in_red(tmp_path: Path) -> None:
+def test_an_undecided_history_is_not_drawn_as_invalid(tmp_path: Path) -> None:
     parts = [replace(part, status=Status.UNKNOWN) for part in orders_of(Register(), STALE.operations)]
     page = page_module.history_html([], STALE.operations, title="undecided", parts=parts, initial=None)
     found = asked(

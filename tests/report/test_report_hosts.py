@@ -26,7 +26,7 @@ LIFE = trace(
 )
 
 
-def test_a_life_in_states() -> None:
+def test_host_states_follow_the_events() -> None:
     said = [states_at(LIFE, ("a", "b"), 0.05 + 0.1 * i)["a"].describe() for i in range(7)]
     assert said == [
         "up",
@@ -40,7 +40,7 @@ def test_a_life_in_states() -> None:
     assert states_at(LIFE, ("a", "b"), 1.0)["b"].status == "absent"
 
 
-def test_a_life_in_spans() -> None:
+def test_host_spans_follow_the_events() -> None:
     found = spans(LIFE, ("a",))
     assert [(span.kind, span.label or span.role, span.top, span.bottom) for span in found] == [
         ("role", "", 0, 1),
@@ -64,7 +64,7 @@ def test_a_link_works_when_every_fault_that_cut_it_has_ended() -> None:
     assert states_at(events, "ab", 0.35)["b"].cut == "cut against a"
 
 
-def test_the_calm_phase_heals_everything_and_late_heals_do_no_harm() -> None:
+def test_the_recovery_phase_heals_all_links_and_late_heals_are_ignored() -> None:
     events = trace((0.1, "cut", None, {"links": BOTH}), (0.2, "calm", None, {}), (0.2, "heal", None, {"links": BOTH}))
     assert [state.cut for state in states_at(events, "ab", 0.2).values()] == ["", ""]
     assert states_at(events, "ab", 0.15)["a"].cut == "cut from b"

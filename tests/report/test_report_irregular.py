@@ -76,7 +76,7 @@ def test_only_an_explicit_limit_leaves_irregular_deliveries_out_and_it_says_so()
     assert "among them 48 late, duplicated or delivered across a pause" in str(failed.explain(limit=10))
 
 
-def test_the_lines_are_spent_near_the_violation():
+def test_lines_near_the_violation_are_preferred():
     failed = beating()
     assert "role=starting" in str(failed.explain(limit=None))
     assert "role=starting" not in str(failed.explain())

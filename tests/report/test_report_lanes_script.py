@@ -34,7 +34,7 @@ class Engine:
 
 
 @pytest.mark.parametrize("axis", ["time", "even"])
-def test_moments_of_effect_lie_in_their_bars_and_never_go_back(axis: str) -> None:
+def test_linearization_points_are_monotonic_and_inside_their_bars(axis: str) -> None:
     engine = Engine(page_of(long_register(300)))
     begins, ends, end = engine(f"history.axes.{axis}.from"), engine(f"history.axes.{axis}.to"), engine(f"history.axes.{axis}.end")
     order, points = engine("history.orders[0][0].list"), engine(f'history.pointsOf(history.orders[0][0], "{axis}")')
@@ -67,7 +67,7 @@ def test_pending_operations_never_end_and_say_when_they_were_given_up() -> None:
     assert engine("history.bands.map((band) => band.time)") == [[100_000, 650_000], [800_000, 1_100_000]]
 
 
-def test_what_is_in_sight_and_what_is_pointed_at_agree_with_looking_at_everything() -> None:
+def test_visibility_and_hit_tests_match_a_linear_scan() -> None:
     engine = Engine(page_of(long_register(200, clients=3)))
     begins, ends = engine("history.axes.time.from"), engine("history.axes.time.to")
     lanes = engine("history.lanesOf(() => true).map((lane) => lane.list)")
@@ -139,7 +139,7 @@ def test_processes_of_the_evidence_have_their_names_on_the_lanes_that_they_share
     assert engine("history.labelOf({ names: ['client-7'], list: [7] }, [0, 1], 5)") == "clie…"
 
 
-def test_what_matters_is_looked_at_from_as_far_as_it_can_be_read() -> None:
+def test_the_initial_zoom_is_the_widest_legible_one() -> None:
     engine = Engine(page_of(long_register(900)))
     begins, ends = engine("history.axes.time.from"), engine("history.axes.time.to")
     for number in (0, 450, 899):

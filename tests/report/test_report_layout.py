@@ -14,7 +14,7 @@ def event(index: int, time: float, kind: str, host: str | None, cause: int | Non
 
 
 @pytest.mark.parametrize("noise", [0.0, 1.0])
-def test_every_cause_stands_above_its_effect_and_every_host_runs_down(noise: float) -> None:
+def test_causes_and_earlier_events_are_drawn_higher(noise: float) -> None:
     record = raft_record(noise=noise)
     assert record.trace is not None
     layout = arrange(record.trace, record.hosts, record.ended)
@@ -87,7 +87,7 @@ def test_a_host_that_only_started_has_no_lane() -> None:
     assert [lane.name for lane in arrange(trace, ("a", "idle"), 1.0).lanes] == ["a"]
 
 
-def test_who_calls_operations_is_a_client_and_stands_where_the_order_of_hosts_says() -> None:
+def test_clients_are_recognized_and_lanes_follow_host_order() -> None:
     trace = [event(0, 0.0, "invoke", "c", None, operation=1), event(1, 0.1, "send", "a", None, to="c", body=1)]
     lanes = arrange(trace, ("a", "c"), 1.0).lanes
     assert [(lane.name, lane.client) for lane in lanes] == [("a", False), ("c", True)]

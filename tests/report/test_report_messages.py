@@ -38,17 +38,17 @@ def sends(*bodies: Value, sender: str = "n1", client: str | None = None) -> list
         (1, 2, False),
     ],
 )
-def test_routine_is_what_repeats_but_for_a_counter(before: Value, after: Value, routine: bool) -> None:
+def test_a_repeat_with_one_changed_counter_is_routine(before: Value, after: Value, routine: bool) -> None:
     first, second = arrows(sends(before, after))
     assert not first.routine
     assert second.routine is routine
 
 
-def test_what_clients_send_is_never_routine() -> None:
+def test_client_messages_are_never_routine() -> None:
     assert not any(arrow.routine for arrow in arrows(sends("read", "read", sender="c1", client="c1")))
 
 
-def test_what_a_host_says_after_it_heard_from_a_client_is_not_routine() -> None:
+def test_a_message_after_a_client_request_is_not_routine() -> None:
     made = [
         ("invoke", "c1", None, {}),
         ("send", "n1", None, {"to": "n2", "body": ("copy", 1)}),

@@ -74,7 +74,7 @@ def explained(limit: int | None = 40) -> list[str]:
     return str(found).split("Causal past:\n")[1].splitlines()
 
 
-def test_the_partition_the_lost_copy_and_both_operations_are_told() -> None:
+def test_the_partition_the_lost_copy_and_both_operations_are_listed() -> None:
     told = [line.split("s  ", 1)[1].split() for line in explained()]
     assert ["-", "strike", "partition", "n1"] in told
     assert ["-", "cut", "n2", "->", "n1,", "n1", "->", "n2"] in told
@@ -83,14 +83,14 @@ def test_the_partition_the_lost_copy_and_both_operations_are_told() -> None:
     assert told[-1] == ["c2", "complete", "c2", "->", "None"]
 
 
-def test_messages_that_are_said_again_and_again_are_one_line_with_a_count() -> None:
+def test_repeated_messages_share_a_line_with_a_count() -> None:
     lines = explained()
     assert [line.split("   (")[1] for line in lines if "from c2  read" in line] == ["10 times until 0.419000 s)"]
     assert [line.split("   (")[1] for line in lines if "from n2  later" in line] == ["9 times until 0.418000 s)"]
     assert sum("('value', None)" in line for line in lines) == 1
 
 
-def test_messages_that_a_cut_swallows_are_one_line_though_their_numbers_differ() -> None:
+def test_dropped_messages_share_a_line_although_their_numbers_differ() -> None:
     async def beats(host: Host) -> None:
         for number in range(20):
             host.send("n2", ("beat", number, trio.current_time()))
@@ -111,7 +111,7 @@ def test_messages_that_a_cut_swallows_are_one_line_though_their_numbers_differ()
     assert "and the like   (1" in dropped[0]
 
 
-def test_what_matters_most_stays_when_room_is_short() -> None:
+def test_a_small_limit_keeps_the_heaviest_lines() -> None:
     whole = explained(None)
     assert not any("left out" in line for line in whole)
     kinds = [line.split()[3] for line in explained(6)[1:]]
@@ -123,7 +123,7 @@ def test_what_matters_most_stays_when_room_is_short() -> None:
         explained(0)
 
 
-def test_faults_that_act_by_silence_are_told_and_later_ones_are_not() -> None:
+def test_faults_before_the_violation_are_listed_and_later_ones_are_not() -> None:
     assert not any("kill" in line for line in explained(None)), "it came after the read"
     silent = (*SCHEDULE.actions[:2], Inject(0.3, faults.Kill(target="n1", duration=1.0)), SCHEDULE.actions[2])
     found = Run(run(SCHEDULE.replace(actions=silent), Lossy), Lossy).explain()
@@ -148,7 +148,7 @@ def test_heartbeats_are_folded(cluster: Record) -> None:
     assert times == sorted(times)
 
 
-def test_only_strikes_that_took_effect_are_told(cluster: Record) -> None:
+def test_only_faults_that_took_effect_are_listed(cluster: Record) -> None:
     assert cluster.trace is not None
     past = frozenset(event.index for event in cluster.trace)
     struck = {strike.index for strike in cluster.strikes if strike.struck}
@@ -200,7 +200,7 @@ class Forgets(Scenario):
         (faults.DiskFull(target="n1", duration=0.05), "disk  write value, 1 bytes: ENOSPC"),
     ],
 )
-def test_what_a_power_loss_destroyed_and_what_a_disk_refused_is_always_told(fault: faults.Fault, told: str) -> None:
+def test_lost_writes_and_disk_errors_are_always_listed(fault: faults.Fault, told: str) -> None:
     at = 0.19 if isinstance(fault, faults.DiskFull) else 0.25
     actions = sorted((Inject(at, fault), Call(0.2, "c1", "write", {"value": 1}), Call(0.4, "c1", "read")), key=lambda action: action.at)
     record = run(Schedule("forgets", seed=1, actions=tuple(actions)), Forgets, trace=True)

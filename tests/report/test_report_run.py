@@ -63,7 +63,7 @@ def whole() -> Run:
     return Run(run(SCHEDULE, Notebook), Notebook)
 
 
-def test_none_that_was_read_is_shown_and_none_that_is_not_known_is_not(whole: Run) -> None:
+def test_none_is_shown_as_a_read_result_but_not_as_a_missing_value(whole: Run) -> None:
     rows = [line.split() for line in str(whole.operations).splitlines()[1:]]
     assert rows[2][:5] == ["3", "c1", "read", "ok", "None"]
     assert "None" not in rows[3], "it was never answered"
@@ -72,7 +72,7 @@ def test_none_that_was_read_is_shown_and_none_that_is_not_known_is_not(whole: Ru
     assert whole.operations[2:]._repr_html_().count("<td>None</td>") == 1
 
 
-def test_files_at_a_moment_have_content_and_what_of_it_is_durable(whole: Run) -> None:
+def test_files_at_a_moment_have_current_and_durable_content(whole: Run) -> None:
     files = whole.at(0.25).hosts["n1"].files
     assert files == {
         COPY: FileState(None, b"copy"),
@@ -88,8 +88,8 @@ def test_looking_at_durable_content_does_not_lose_power(whole: Run) -> None:
 
 
 @pytest.mark.parametrize("nothing", [None, True, b"1 s", (1,)])
-def test_what_is_neither_text_nor_number_is_no_time(whole: Run, nothing: object) -> None:
-    with pytest.raises(ValueError, match=r"is no time: write 3\.2s, 350ms or a number of seconds"):
+def test_a_time_must_be_a_string_or_a_number(whole: Run, nothing: object) -> None:
+    with pytest.raises(ValueError, match=r"is not a time: write 3\.2s, 350ms or a number of seconds"):
         parse_time(nothing)  # type: ignore[arg-type]
-    with pytest.raises(ValueError, match="is no time"):
+    with pytest.raises(ValueError, match="is not a time"):
         whole.at(nothing)  # type: ignore[arg-type]

@@ -134,7 +134,7 @@ def test_the_page_needs_nothing_from_elsewhere() -> None:
     assert set(re.findall(r"url\(([^)]*)\)", PAGE)) == {"#hatch", "#bars"}
 
 
-def test_nothing_that_a_run_says_becomes_markup() -> None:
+def test_run_text_is_escaped() -> None:
     page = spacetime_html(hostile_record())
     assert "alert(1)" in page
     assert "<script>alert" not in page
@@ -148,11 +148,11 @@ def test_nothing_that_a_run_says_becomes_markup() -> None:
     assert any("alert(\t)" in text for text in table(page).texts)
 
 
-def test_the_script_makes_text_only_as_text() -> None:
+def test_the_script_inserts_only_text_nodes() -> None:
     assert not re.findall(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|new Function|setHTML", SCRIPTS)
 
 
-def test_what_a_run_says_never_passes_for_a_number() -> None:
+def test_run_text_is_never_decoded_as_a_number() -> None:
     """A tab stands for a number in the table, so none may come from the run."""
     details = [said for *_, said in events(table(spacetime_html(hostile_record())))]
     assert any("\\t" in text for said in details for text in said.values())
@@ -206,7 +206,7 @@ def test_numbers_in_texts_come_back_as_they_were(text: str) -> None:
     assert [said.get("message", "") for *_, said in events(data)] == [text, "5"]
 
 
-def test_the_table_says_of_every_message_what_it_was() -> None:
+def test_the_table_describes_every_message() -> None:
     found = sends(table(PAGE))
     assert [name for name, _ in found] == [type(event.detail["body"]).__name__ for event in TRACE if event.kind == "send"]
     assert 100 < sum(routine for _, routine in found) < len(found)
@@ -225,7 +225,7 @@ def test_events_that_are_out_of_order_are_drawn_in_order() -> None:
     assert spacetime_html(msgspec.structs.replace(RECORD, trace=tuple(reversed(TRACE)))) == PAGE
 
 
-def test_operations_have_both_ends_and_what_came_of_them() -> None:
+def test_operations_have_both_ends_and_a_result() -> None:
     data = table(PAGE)
     assert len(data.operations) == len(RECORD.history.operations)
     for (start, end, outcome, call, result), operation in zip(data.operations, RECORD.history.operations, strict=True):
@@ -237,7 +237,7 @@ def test_operations_have_both_ends_and_what_came_of_them() -> None:
         assert result == {"ok": str(operation.result), "info": "unknown"}[outcome]
 
 
-def test_what_a_lookup_found_is_told_where_the_verdict_turns_on_it() -> None:
+def test_a_decisive_none_result_is_shown() -> None:
     trace = (
         TraceEvent(0, 0.0, "invoke", "c1", None, {"process": "c1", "operation": 1, "function": "read", "argument": "n2"}),
         TraceEvent(1, 0.1, "complete", "c1", 0, {"process": "c1", "operation": 1, "outcome": "ok", "result": None}),
@@ -276,7 +276,7 @@ def test_a_view_is_not_called_a_term(key: str, value: Value, words: str) -> None
     assert named == [("n", words, words), ("l", f"primary {words}", words)]
 
 
-def test_the_page_calls_actions_and_what_became_of_them_as_the_terminal_does() -> None:
+def test_the_page_and_the_terminal_describe_actions_alike() -> None:
     def spaced(text: str) -> str:
         return " ".join(text.replace("—", " ").split())
 
@@ -295,7 +295,7 @@ def test_the_verdict_and_the_schedule_are_in_words() -> None:
     assert "civictrust with ack-before-fsync, seed 20261" in words
 
 
-def test_what_the_verdict_speaks_of_has_numbers_in_the_picture_and_in_the_words() -> None:
+def test_evidence_is_numbered_in_the_diagram_and_the_text() -> None:
     data, failure = table(PAGE), RECORD.failure
     assert failure is not None
     assert failure.evidence is not None
@@ -349,7 +349,7 @@ def test_a_valid_run_and_an_empty_trace_have_pictures_too() -> None:
     assert table(spacetime_html(msgspec.structs.replace(RECORD, trace=()))).count == 0
 
 
-def test_a_run_on_real_processes_is_told_in_seconds_and_without_what_it_has_not() -> None:
+def test_a_real_run_shows_real_seconds_and_no_simulator_statistics() -> None:
     page = spacetime_html(msgspec.structs.replace(RECORD, digest=""))
     words = told(fragment(page, "<header", "</header>"))
     assert " seconds on real processes, " in words
@@ -370,7 +370,7 @@ def test_two_thousand_messages_stay_small() -> None:
     assert len(PAGE) < 112_000, "what does not grow with the run"
 
 
-def test_the_page_tells_of_actions_that_did_not_happen_and_of_the_end_of_all_faults() -> None:
+def test_the_page_shows_missed_actions_and_the_end_of_all_faults() -> None:
     last = len(RECORD.schedule.actions) - 1
     ended = max(strike.time for strike in RECORD.strikes) + 0.001
     record = msgspec.structs.replace(RECORD, missed={last: "c1 was busy"}, calmed=ended)
@@ -382,7 +382,7 @@ def test_the_page_tells_of_actions_that_did_not_happen_and_of_the_end_of_all_fau
     assert page.count("all faults end") > page.count("until all faults end")
 
 
-def test_the_page_tells_the_settings_that_a_run_needs() -> None:
+def test_the_page_shows_changed_settings() -> None:
     record = msgspec.structs.replace(RECORD, changed={"batch": 1, "policy": HOSTILE[:20]})
     page = spacetime_html(record)
     assert "disk operations; settings batch 1, policy &lt;/script&gt;" in page

@@ -65,7 +65,7 @@ def test_two_tallies_share_nothing() -> None:
     assert second == Tally()
 
 
-def test_what_never_struck_and_what_never_succeeded_is_named() -> None:
+def test_uninjected_faults_and_unsuccessful_operations_get_warnings() -> None:
     tally = tally_of([record for record in RECORDS if record.failure is None])
     assert tally.warnings == []
     tally.expect(faults=["pause", "kill"], functions=["read"])
@@ -77,7 +77,7 @@ def test_what_never_struck_and_what_never_succeeded_is_named() -> None:
     assert "No issue was ok of 7." in tally.warnings
 
 
-def test_names_that_no_host_ever_had_are_questioned() -> None:
+def test_roles_and_phases_that_never_occur_get_warnings() -> None:
     tally = Tally()
     tally.expect(aims=["role leader", "role leadr", "phase idling", "kill point send", "kill point sned"])
     tally.merge(tally_of([]))
@@ -90,7 +90,7 @@ def test_names_that_no_host_ever_had_are_questioned() -> None:
     ]
 
 
-def test_what_a_campaign_that_failed_soon_did_not_get_to_is_no_news() -> None:
+def test_an_early_failure_suppresses_coverage_warnings() -> None:
     tally = tally_of(RECORDS)
     assert tally.status is Status.INVALID
     tally.expect(faults=["pause"], functions=["read"])
@@ -117,7 +117,7 @@ def test_every_fault_of_a_schedule_is_in_one_column() -> None:
     assert "run ended: a violation had ended the run before its time" in text
 
 
-def test_in_short_it_says_what_struck_and_what_succeeded() -> None:
+def test_in_short_counts_injected_faults_and_successful_operations() -> None:
     tally = Tally(struck={"pause": {}, "kill": {"": 1_000, "leading": 2}}, operations={"read": {"ok": 90, "info": 3}})
     assert tally.in_short == "kill 1,002, pause 0; read 90 of 93 ok"
     assert Tally().in_short == ""
@@ -178,14 +178,14 @@ def closing(tally: Tally) -> str:
     return " ".join(drawn(tally, 120).splitlines()[-1].split())
 
 
-def test_the_closing_line_of_a_system_in_which_nothing_succeeded_does_not_say_that_anything_held() -> None:
+def test_the_verdict_line_of_a_vacuous_campaign_claims_nothing() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 4}}, properties={"P": {"valid": 3}})
     assert closing(tally) == "verdict unknown vacuous: no operation was ever ok, so the properties were not tested"
     tally.properties["P"]["invalid"] = 1
     assert closing(tally) == "verdict invalid 1 of 1 property failed: P"
 
 
-def test_the_closing_line_points_to_what_was_not_put_to_the_test() -> None:
+def test_the_verdict_line_points_to_the_warnings() -> None:
     tally = Tally(schedules=3, operations={"read": {"ok": 4}}, properties={"P": {"valid": 3}})
     assert closing(tally) == "verdict valid 1 of 1 property held"
     tally.expect(faults=["kill"])
@@ -214,7 +214,7 @@ def test_a_host_whose_program_had_returned_when_runs_ended_is_named() -> None:
     assert other.absent == tally.absent
 
 
-def test_columns_that_count_something_say_what_they_mean() -> None:
+def test_nonzero_columns_are_explained() -> None:
     tally = Tally(schedules=1, struck={"kill": {"no phase": 2}}, idle={"kill": {"over-budget": 1}}, operations={"read": {"ok": 1}})
     text = drawn(tally, 120)
     assert "  over budget: it would have impaired more hosts than a quorum-safe run may" in text.splitlines()[5]
@@ -230,7 +230,7 @@ def test_a_property_that_is_given_twice_is_counted_once_by_its_worst_verdict() -
     assert tally.reasons == {"Twice": "worst"}
 
 
-def test_nothing_is_valid_of_a_system_in_which_nothing_succeeded() -> None:
+def test_a_campaign_without_a_successful_operation_is_not_valid() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 1_200}, "write": {}}, properties={"P": {"valid": 3}})
     assert tally.status is Status.UNKNOWN
     assert tally.warnings[-1] == (
@@ -271,7 +271,7 @@ def test_a_wide_terminal_puts_operations_and_properties_side_by_side() -> None:
     assert any("operation" in line and "property" in line for line in drawn(tally, 120).splitlines())
 
 
-def test_properties_that_were_asked_of_fewer_runs_say_why() -> None:
+def test_a_note_explains_properties_checked_in_fewer_runs() -> None:
     tally = Tally(schedules=2, properties={"NoCrash": {"valid": 2}, "Converges": {"valid": 1}})
     assert "fewer verdicts than runs" in drawn(tally, 120)
     tally.properties["Converges"] = {"valid": 1, "unknown": 1}

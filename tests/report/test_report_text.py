@@ -88,7 +88,7 @@ def test_a_schedule_shows_every_digit_of_a_time_that_a_failure_may_depend_on() -
     assert [line.split()[0] for line in lines] == ["0.300", "0.3002", "10.000001"]
 
 
-def test_a_schedule_says_what_every_fault_became_and_what_every_override_does() -> None:
+def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
     assert text.schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
@@ -133,7 +133,7 @@ def test_faults_are_short_in_pictures_and_spelt_out_in_schedules(fault: Fault, s
 
 @pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("size", [2, 3, 4, 5, 6])
-def test_what_a_partition_is_said_to_do_it_does_whatever_the_number_of_hosts(shape: str, size: int) -> None:
+def test_partition_descriptions_are_true_for_any_number_of_hosts(shape: str, size: int) -> None:
     async def idle(_host: Host) -> None:
         await trio.sleep_forever()
 
@@ -164,12 +164,12 @@ def test_a_failure_ends_with_the_schedule_that_makes_it() -> None:
     assert lines[2:] == text.schedule_lines(SCHEDULE, STRIKES)
 
 
-def test_settings_that_were_changed_stand_beside_the_schedule_that_needs_them() -> None:
+def test_changed_settings_are_shown_with_the_schedule() -> None:
     record = Record(SCHEDULE, "ab", 2.0, HISTORY, (), STRIKES, Statistics(), changed={"batch": 1, "policy": "rollback"})
     assert text.conditions_text(record) == "settings batch 1, policy rollback; noise 0; seed 20261"
 
 
-def test_what_befell_many_disks_is_told_to_its_end() -> None:
+def test_a_power_loss_on_many_hosts_is_not_truncated() -> None:
     lost = "; ".join(f"n{number} kept 0 of {number} units not yet synced" for number in range(1, 6))
     told = text.strike_text(Strike(0, "power-loss", "struck", 1.0, 1, "", ("n1", "n2"), lost), at_length=True)
     assert told.endswith(lost)
@@ -180,7 +180,7 @@ def test_noise_in_words() -> None:
     assert text.noise_text(Noise(latency=1.0, loss=0.05)) == "noise: latency 1, loss 0.05"
 
 
-def test_operations_as_lines_tell_how_they_ended() -> None:
+def test_operation_lines_show_outcomes() -> None:
     assert text.operation_lines(HISTORY.operations[3:]) == [
         "c1 write(6)      0.500 s .. ?         unknown (no reply)",
         "c2 cas((1, 2))   1.000 s .. 1.100 s   fail (lost the race)",
@@ -188,7 +188,7 @@ def test_operations_as_lines_tell_how_they_ended() -> None:
     ]
 
 
-def test_none_is_an_answer_where_others_were_answered_with_more() -> None:
+def test_none_is_shown_if_the_function_also_returned_values() -> None:
     def called(number: int, function: str, result: int | None) -> tuple[Invoke, Complete]:
         invoked = Invoke(2 * number, number, "c1", number, function, "k")
         return invoked, Complete(2 * number + 1, number + 0.5, "c1", number, Outcome.OK, result)
@@ -280,7 +280,7 @@ def test_calls_and_counts_read_as_they_would_be_written() -> None:
     assert [counted(number, "run") for number in (0, 1, 2, 2_000)] == ["0 runs", "1 run", "2 runs", "2,000 runs"]
 
 
-def test_a_fault_that_has_waited_is_told_with_the_time_when_it_struck() -> None:
+def test_a_delayed_fault_shows_its_injection_time() -> None:
     waiting = Inject(at=0.1, fault=Kill(target="any"), boundary=Boundary("any", "send", 2))
     schedule = Schedule("x", 1, (waiting, Inject(at=0.1, fault=Kill(target="n2"))))
     strikes = (Strike(0, "kill", "struck", 0.25, 7, hosts=("n1",)), Strike(1, "kill", "struck", 0.1, 3, hosts=("n2",)))
@@ -289,7 +289,7 @@ def test_a_fault_that_has_waited_is_told_with_the_time_when_it_struck() -> None:
     assert second.endswith("injected on n2")
 
 
-def test_of_many_hosts_that_a_call_asked_three_are_named() -> None:
+def test_at_most_three_recipients_of_a_call_are_named() -> None:
     asked = {0: ("n3", "n1", "n2"), 4: ("n5", "n1", "n2", "n4", "n3")}
     lines = text.run_lines(Record(SCHEDULE, "ab", 2.0, HISTORY, (), STRIKES, Statistics(), asked=asked))
     assert lines[0].endswith(" asked n3 n1 n2")
