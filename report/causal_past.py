@@ -94,7 +94,7 @@ def past_lines(
         ValueError: `limit` is less than 1.
     """
     if limit is not None and limit < 1:
-        raise ValueError(f"a past cannot be told in {limit} lines: give a limit of at least 1, or None for no limit")
+        raise ValueError(f"a causal past cannot be shown in {limit} lines: give a limit of at least 1, or None for no limit")
     assert record.trace is not None
     lines = _LineBuilder(record.trace, past, own).lines
     chosen = lines if limit is None else _choose(lines, sorted(past), sorted(own), limit, all_irregular)

@@ -137,10 +137,12 @@ def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     colour = "red" if tally.status is Status.INVALID else "yellow"
     lines: list[RenderableType] = [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
+    # The short summary has no table, so it still names a property that was also unknown in an earlier run.
     told = {
         name: reason
         for name, reason in tally.reasons.items()
-        if tally.status is not Status.INVALID or (failures and tally.properties[name].get("invalid"))
+        if tally.status is not Status.INVALID
+        or (failures if tally.properties[name].get("invalid") else not failures and tally.properties[name].get("unknown", 0) > 1)
     }
     lines += [Text(f"{clean(name, 60)}: {clean(reason, 300)}", style=colour) for name, reason in told.items()]
     return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")]

@@ -339,7 +339,7 @@ class _Sweep:
                 lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
         lines += self._other_reasons()
         if stopped:
-            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To go on:", f"    {self._command()}"]
+            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", f"    {self._command()}"]
         elif gaps := self.gaps():
             lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
         elif not tally.violations:

@@ -76,7 +76,7 @@ class _Campaign:
         self._struck = 0
         self._timed = options.examples is None
         self._task = progress.add_task(
-            "exploring, second" if self._timed else "exploring", total=MINUTE if self._timed else self.examples - options.start, told=""
+            "seconds of exploring" if self._timed else "exploring", total=MINUTE if self._timed else self.examples - options.start, told=""
         )
 
     def search(self, interrupt: Interruptible) -> Record | None:
@@ -169,7 +169,7 @@ class _Campaign:
         if self._timed:
             told = f"{counted(self.tally.schedules, 'schedule')}, {told}"
             self._progress.update(self._task, completed=min(passed, MINUTE), told=told)
-            self._pulse.tell("exploring, second", round(min(passed, MINUTE)), round(MINUTE), told)
+            self._pulse.tell("seconds of exploring", round(min(passed, MINUTE)), round(MINUTE), told)
         else:
             self._progress.update(self._task, advance=1, told=told)
             self._pulse.tell("exploring", self.tally.schedules, self.examples - self.options.start, told)
@@ -288,7 +288,7 @@ def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: boo
     options = campaign.options
     show(campaign.stale, console)
     if isinstance(finding, Saved):
-        show([*finding.lines(), f"Go on:    {campaign.command(300)}, or delete {finding.path}"], console)
+        show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {finding.path}"], console)
         return
     if campaign.fixed:
         show([f"{counted(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
@@ -303,10 +303,10 @@ def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: boo
     if campaign.status is not campaign.tally.status:
         show([f"Unknown: {UNFINISHED}"], console)
     if stopped:
-        told = f"Interrupted after {counted(campaign.tally.schedules, 'schedule')}.  To go on:"
+        told = f"Interrupted after {counted(campaign.tally.schedules, 'schedule')}.  To continue:"
         show(["", told, f"    {campaign.command(options.examples)}"], console)
     elif options.examples is None:
-        show([f"To go on: {campaign.command(None)}"], console)
+        show([f"To continue: {campaign.command(None)}"], console)
 
 
 def _print_json(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: bool) -> None:

@@ -69,7 +69,16 @@ def failover(sample: Sample, *, by: str | None = None, ax: Axes | None = None) -
 
 
 def failure_rate(sample: Sample, *, of: str = "runs", ax: Axes | None = None) -> Axes:
-    """Plot `sample.failure_rates(of)`: one bar for each kind of fault, with its confidence interval if it has one."""
+    """Plot `sample.failure_rates(of)`: one bar for each kind of fault, with its confidence interval if it has one.
+
+    Args:
+        sample: The result of `killpoint.sample`.
+        of: `"runs"` or `"calls"`, as for `Sample.failure_rates`.
+        ax: The axes to draw on.  By default, a new figure is created.
+
+    Returns:
+        The axes.
+    """
     _need_sample(sample)
     rates = sample.failure_rates(of)
     rates = rates[rates["total"] > 0]

@@ -36,6 +36,13 @@ def latency(run: Run | Record | History, *, ax: Axes | None = None) -> Axes:
 
     Color shows the outcome and shape shows the function.  The latency of an `info` operation is the time until its client gave up.
     Operations that never ended, or took no time, have no place on this scale.  The title gives their number.
+
+    Args:
+        run: The run or recorded history to plot.
+        ax: The axes to draw on.  By default, a new figure is created.
+
+    Returns:
+        The axes.
     """
     series = series_of(run)
     ax = axes(ax)

@@ -1,4 +1,4 @@
-"""Running the command line inside a test: what it printed, what it complained of, its exit code."""
+"""Run the command line inside a test, and capture its output, errors and exit code."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the schedule of a run says of each action: what became of it, and not what was meant."""
+"""Test that a printed schedule shows the actual effect of each action."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_the_trace_explains_a_fault_without_effect(killpoint: Killpoint) -> None
 
 
 def test_a_call_lists_its_recipients(killpoint: Killpoint) -> None:
-    """A read draws its replica itself, so that its arguments do not tell."""
+    """The read chooses its replica at random, so its arguments do not show the recipient."""
     reads = [Call(0.2 + place / 10, "c1", "read") for place in range(6)]
     lines = told(killpoint, REGISTER, Call(0.1, "c1", "write", {"value": 1}), *reads)
     assert lines[0] == "0.100 s c1 write 1 asked n1"

@@ -1,4 +1,4 @@
-"""`killpoint check` with limits and with specifications of one's own: it ends, and says what it knows."""
+"""Test the time and memory limits of `killpoint check`, and custom specifications."""
 
 from __future__ import annotations
 
@@ -315,7 +315,7 @@ def test_memory_is_measured() -> None:
 
 @pytest.mark.parametrize(("wider", "limit"), [(0.1, 0.2), (0.2, 0.1)])
 def test_handling_one_limit_is_not_interrupted_by_another(wider: float, limit: float) -> None:
-    """What was found must not be lost while a long search is cleared away."""
+    """A result must not be lost while the memory of a long search is freed."""
     with Limits(wider, grace=0.1):
         began = time.monotonic()
         with Limits(limit) as limits:

@@ -1,4 +1,4 @@
-"""What `killpoint check` says of transactions: as the documentation shows it, and so that it can be read on a terminal."""
+"""Test that `killpoint check` explains transaction anomalies as documented, and wraps them on a terminal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`killpoint explore` for those who say neither how many schedules nor which: what failed before, then new ones for a minute."""
+"""Test `killpoint explore` without `--examples` or `--start`: it runs saved failures, then new schedules for a minute."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def minute(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
-    """The exit code, and what was printed."""
+    """Return the exit code and the standard output."""
     options = parse(["explore", *arguments])
     options.examples = None
     capsys.readouterr()
@@ -44,7 +44,7 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytes
     assert time.monotonic() - began >= 0.5
     assert "verdict valid" in out
     (ran,) = re.findall(r"OneServer +(\d+) schedules?,", out)
-    assert f"To go on: killpoint explore {ONE_SERVER} --seed 2{' --jobs 2' if jobs > 1 else ''} --start {ran}\n" in out
+    assert f"To continue: killpoint explore {ONE_SERVER} --seed 2{' --jobs 2' if jobs > 1 else ''} --start {ran}\n" in out
 
 
 def test_the_summary_says_how_much_was_new_lately(killpoint: Killpoint) -> None:
@@ -82,7 +82,7 @@ def test_saved_failures_run_first(capsys: pytest.CaptureFixture[str]) -> None:
     assert "Linearizable(Register) fails: " in out
     assert "Has failed before and still fails: 14 actions; noise 0:\n" in out
     assert f"Replay:   killpoint replay {path}\n" in out
-    assert f"Go on:    killpoint explore {REGISTER} --seed 8 --examples 300 --start 0" in out
+    assert f"Continue: killpoint explore {REGISTER} --seed 8 --examples 300 --start 0" in out
     code, out = explored(capsys, REGISTER, "--json")
     again = json.loads(out)["failure"]
     assert code == 1

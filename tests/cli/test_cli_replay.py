@@ -1,4 +1,4 @@
-"""`killpoint replay`: the identical run, told and drawn."""
+"""Test the listing, the page and the JSON of `killpoint replay`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`killpoint states`: what it prints, and what it says to bad input."""
+"""Test the output and the errors of `killpoint states`."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Standard output that is closed, full, or read by nobody: a sentence and an exit code."""
+"""Test the message and the exit code when standard output is closed, full, or a broken pipe."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ COMMANDS = ["check h.jsonl --model register", "check h.jsonl --model register --
 
 
 def shell(folder: Path, command: str, **environment: str) -> tuple[int, str]:
-    """Exit code and complaints of a line in which `killpoint` stands for the command."""
+    """Run a shell line that calls `killpoint`, and return its exit code and standard error."""
     (folder / "h.jsonl").write_text(HISTORY)
     line = command.replace("killpoint", f"{shlex.quote(sys.executable)} -m killpoint")
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, cwd=folder, env=os.environ | environment, check=False)

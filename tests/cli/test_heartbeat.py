@@ -1,4 +1,4 @@
-"""A slow system: what goes on is told while it does, and why there were so few schedules in the end."""
+"""Test the progress reports for a slow system, and the final line that names its bottleneck."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Slow(OneServer):
 
 
 def beats(times: list[float], **options: object) -> tuple[Heartbeat, list[str]]:
-    """A heartbeat whose clock shows these times, and what it tells."""
+    """Return a heartbeat whose clock returns these times, and the list of lines that it reports."""
     told: list[str] = []
     clock = iter(times)
     return Heartbeat(told.append, clock=lambda: next(clock), **options), told

@@ -80,7 +80,7 @@ def project(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytes
 
 
 def failing_line(result: pytest.RunResult) -> tuple[str, str]:
-    """What the report says to paste, once: the test and the option."""
+    """Return the test and the option from the report's only replay command."""
     (found,) = PASTED.finditer(result.stdout.str())
     return found[1], found[2]
 

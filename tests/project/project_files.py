@@ -1,4 +1,4 @@
-"""The project's own files, and who imports whom: what the tests of the house rules look at."""
+"""List the project's files and their imports, for the tests of its conventions."""
 
 from __future__ import annotations
 
@@ -53,9 +53,9 @@ def syntax_tree(path: Path) -> ast.Module:
 
 
 def imports(name: str, tree: ast.Module) -> list[str]:
-    """What a module imports, anywhere in it and for whatever reason, as dotted names.
+    """Return the dotted names of all imports of a module, including those inside functions and for type checking.
 
-    Our own modules are named from the top folders (`sim.host`), as relative imports reach them.
+    Killpoint's modules are named from the top folders, such as `sim.host`.
     """
     package = Path(name).parent.parts
     # The face stands in killpoint/, beside the links: its own name is no part of the names it imports.

@@ -1,5 +1,4 @@
-"""The guide's examples hold the bugs that the guide says: the one-line fix removes the first, planted ones are found, and the property
-and the specification of one's own catch what they are for."""
+"""Test the guide's examples: their bugs are found, the fixes work, and the custom property and specification catch their violations."""
 
 from __future__ import annotations
 

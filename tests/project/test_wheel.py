@@ -1,4 +1,4 @@
-"""What is installed is the package `killpoint` and nothing else, with files where the source tree has links."""
+"""Test that the wheel contains only the package `killpoint`, with real files in place of symbolic links."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def wheel(distribution: Path) -> zipfile.ZipFile:
 
 
 def packaged(name: str) -> str:
-    """Where a file of the source tree stands in the wheel."""
+    """Return the path of a source file inside the wheel."""
     return name if name.startswith("killpoint/") else f"killpoint/{name}"
 
 

@@ -1,4 +1,4 @@
-"""Pages in a headless Chromium, where there is one: what a script finds in them after it has pressed keys and pointed at things."""
+"""Open pages in headless Chromium, if it is installed, and run scripts that press keys, move the pointer and inspect the result."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ const report = (found) => {
 
 
 def asked(page: str, script: str, folder: Path, *, dark: bool = False) -> dict[str, Any]:
-    """What `script`, the body of an asynchronous function, returns after the page has been drawn; no error may have been thrown."""
+    """Run `script`, the body of an async function, after the page is drawn, and return its result.  The page must throw no error."""
     assert BROWSER is not None
     begin = f"<head><script>{_TOOLS}</script>"
     look = f"addEventListener('load', async () => {{ await drawn(); report(await (async () => {{ {script} }})()); }});"

@@ -1,4 +1,4 @@
-"""The page with the picture of a history: what is on it, and what must not be."""
+"""Test the content and the escaping of the history page."""
 
 from __future__ import annotations
 

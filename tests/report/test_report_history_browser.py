@@ -1,4 +1,4 @@
-"""The page with the picture of a history in a browser: what is in sight, and what keys and pointer do."""
+"""Test the history page in a browser: its initial view, keys and pointer."""
 
 from __future__ import annotations
 

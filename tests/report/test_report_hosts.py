@@ -1,4 +1,4 @@
-"""What is known of hosts at a moment, and for how long."""
+"""Test host states, lane spans and partitions."""
 
 from itertools import pairwise
 

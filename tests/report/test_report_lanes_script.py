@@ -1,4 +1,4 @@
-"""The arithmetic of the picture's script, in an engine without a browser: where moments are, what is in sight, what is pointed at."""
+"""Test the geometry in `lanes.js` without a browser: linearization points, visibility and hit tests."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def test_ticks_are_round_in_the_time_of_the_file() -> None:
 
 
 def test_processes_of_the_evidence_have_their_names_on_the_lanes_that_they_share() -> None:
-    """Each client is there for two operations; the last but one reads what was there before."""
+    """Each client performs two operations.  The second to last operation reads a stale value."""
     rows: list[Row] = [(f"client-{number}", "write", number, None, number / 10, number / 10 + 0.18) for number in range(200)]
     rows += [("reader-of-the-past", "read", None, 190, 21.0, 21.1), ("client-x", "read", None, 199, 21.3, 21.4)]
     engine = Engine(page_of(history_of(rows)))

@@ -1,4 +1,4 @@
-"""Where things stand in the diagram."""
+"""Test the layout of the space-time diagram."""
 
 from itertools import pairwise
 

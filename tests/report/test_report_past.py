@@ -1,5 +1,4 @@
-"""The past of a violation in few lines: the verdict's events, faults and operations first; what repeats is counted; lost messages and
-the faults behind them are told."""
+"""Test the summary of a causal past: the ranking of lines, the merging of repeats, and lost messages with their faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a run answers when it is asked: its operations as a table, files of a host at a moment, times that are none."""
+"""Test `Run`: the table of operations, a host's files at a given time, and malformed times."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The space-time page: what is on it, and what must not be."""
+"""Test the content and the escaping of the space-time page."""
 
 import hashlib
 import html
@@ -283,7 +283,7 @@ def test_the_page_and_the_terminal_describe_actions_alike() -> None:
     page = spaced(" ".join(fragment(PAGE, '<table class="plan">', "</table>").itertext()))
     lines = [spaced(line) for line in schedule_lines(RECORD.schedule, RECORD.strikes)]
     assert any("partition leader from all other hosts of the system" in line for line in lines)
-    assert any("did nothing: down, paused or cut off already" in line for line in lines)
+    assert any("did nothing: the host was already down" in line for line in lines)
     assert page == " ".join(lines)
 
 

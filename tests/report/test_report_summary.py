@@ -11,7 +11,7 @@ from rich.console import Console
 from killpoint.properties.history import History, Incident
 from killpoint.properties.verdict import Status, Verdict
 from killpoint.report.stats import Tally, as_json
-from killpoint.report.summary import summary_table
+from killpoint.report.summary import short_summary, summary_table
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Inject
@@ -114,7 +114,7 @@ def test_every_fault_of_a_schedule_is_in_one_column() -> None:
     counted = [sum(counts.values()) for kinds in (tally.struck, tally.idle) for counts in kinds.values()]
     assert sum(counted) == injected
     text = " ".join(drawn(tally, 100).split())
-    assert "run ended: a violation had ended the run before its time" in text
+    assert "run ended: a violation ended the run before the fault was due" in text
 
 
 def test_in_short_counts_injected_faults_and_successful_operations() -> None:
@@ -214,11 +214,25 @@ def test_a_host_whose_program_had_returned_when_runs_ended_is_named() -> None:
     assert other.absent == tally.absent
 
 
+def test_the_short_summary_keeps_warnings_and_earlier_unknown_verdicts_beside_a_failure() -> None:
+    properties = {"Broken": {"invalid": 1}, "Slow": {"unknown": 2}, "Stopped": {"unknown": 1}}
+    reasons = {"Broken": "wrong", "Slow": "timed out", "Stopped": "the run was stopped"}
+    tally = Tally(schedules=30, struck={"kill": {}}, operations={"read": {"ok": 1}}, properties=properties, reasons=reasons)
+    console = Console(width=120, color_system=None)
+    with console.capture() as printed:
+        console.print(short_summary(tally))
+    assert printed.get().splitlines()[2:] == [
+        "! kill was never injected: it was never tried.",
+        "Slow: timed out",
+        "verdict invalid  1 of 3 properties failed: Broken",
+    ]
+
+
 def test_nonzero_columns_are_explained() -> None:
     tally = Tally(schedules=1, struck={"kill": {"no phase": 2}}, idle={"kill": {"over-budget": 1}}, operations={"read": {"ok": 1}})
     text = drawn(tally, 120)
-    assert "  over budget: it would have impaired more hosts than a quorum-safe run may" in text.splitlines()[5]
-    assert not any(word in text for word in ("nothing:", "not reached:", "info:", "no phase"))
+    assert "  over budget: a quorum-safe run may not impair this many hosts" in text.splitlines()[5]
+    assert not any(word in text for word in ("no effect:", "not reached:", "info:", "no phase"))
     tally.operations["read"]["info"] = 1
     assert "  info: the client did not learn whether the operation took effect" in drawn(tally, 120)
 
@@ -254,7 +268,7 @@ def test_the_table_fits_the_terminal_and_says_everything(width: int) -> None:
     for words in (
         "civictrust 4 schedules",
         "power-loss",
-        "in phase nothing budget reached",
+        "in phase effect budget reached",
         "issue",
         "after-cas-store 48",
         "NoDuplicates",

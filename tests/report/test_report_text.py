@@ -92,14 +92,14 @@ def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
     assert text.schedule_lines(SCHEDULE, STRIKES) == [
         "    0.100 s  c1 write 3",
         "    0.204 s  drop n1 -> n2",
-        "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                    injected on n1, phase idle",
+        "    0.250 s  partition leader from all other hosts of the system  for 1.0 s                                injected on n1, phase idle",
         (
             "    0.300 s  power-loss n2, keeps the first 3 unsynced changes    when n2 reaches disk:fsync the 3rd time  "
             "never injected: its injection point was not reached before the faults ended"
         ),
         "    0.350 s  delay by 0.02 s and duplicate after 0.5 s n1 -> n3 (2nd sent at that time)",
         (
-            "    0.400 s  kill n3                                              for 0.25 s                   "
+            "    0.400 s  kill n3                                              for 0.25 s                               "
             "did nothing: over budget, a quorum-safe run may not impair this many hosts"
         ),
         "    0.450 s  c2 read",
@@ -116,8 +116,13 @@ def test_a_schedule_shows_the_effect_of_every_fault_and_override() -> None:
         (PowerLoss(target="n", keep="zeros"), "power-loss n zeros", "power-loss n, replaces unsynced data with zeros"),
         (PowerLoss(target="n", keep="zeros:1"), "power-loss n zeros:1", "power-loss n, replaces the last unsynced change with zeros"),
         (PowerLoss(target="n", keep="zeros:2"), "power-loss n zeros:2", "power-loss n, replaces the last 2 unsynced changes with zeros"),
-        (PowerLoss(target="n", keep="subset:77"), "power-loss n subset:77", "power-loss n, keeps a random half of the unsynced changes (subset:77)"),
-        (PowerLoss(target="n1", keep="units:0,2"), "power-loss n1 units:0,2", "power-loss n1, keeps only the unsynced changes numbered 0,2"),
+        (
+            PowerLoss(target="n", keep="subset:77"),
+            "power-loss n subset:77",
+            "power-loss n, keeps a random half of the unsynced changes (subset:77)",
+        ),
+        (PowerLoss(target="any"), "power-loss any none", "power-loss on any host, loses all unsynced changes"),
+        (PowerLoss(target="n", keep="units:0,2"), "power-loss n units:0,2", "power-loss n, keeps only the unsynced changes numbered 0,2"),
         (Partition(target="n1"), "partition n1 isolate", "partition n1 from all other hosts of the system"),
         (Partition(target="n1", shape="inbound"), "partition n1 inbound", "partition n1, dropping messages to it"),
         (Partition(target="n1", shape="outbound"), "partition n1 outbound", "partition n1, dropping messages from it"),
@@ -172,7 +177,7 @@ def test_changed_settings_are_shown_with_the_schedule() -> None:
 def test_a_power_loss_on_many_hosts_is_not_truncated() -> None:
     lost = "; ".join(f"n{number} kept 0 of {number} units not yet synced" for number in range(1, 6))
     told = text.strike_text(Strike(0, "power-loss", "struck", 1.0, 1, "", ("n1", "n2"), lost), at_length=True)
-    assert told.endswith(lost)
+    assert told.endswith(lost.replace("units not yet synced", "unsynced changes"))
 
 
 def test_noise_in_words() -> None:
