@@ -344,7 +344,7 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
     change_scenario('await host.killpoint("saved")', "pass")
     monkeypatch.setattr("killpoint.cli.explore._Campaign.search", lambda *_: None)
     for ended in (killpoint("replay", path), killpoint("explore", "kept.py:Kept")):
-        assert "no longer tests anything: it passes, but none of its faults strikes (kill n1 at the 1st saved" in ended.out
+        assert "no longer tests anything: it passes, but none of its faults strikes (kill n1 when n1 reaches saved" in ended.out
         assert "The scenario's code has changed, and Killpoint's simulator is unchanged" in ended.out
         assert "had failed before, and passed" not in ended.out
 

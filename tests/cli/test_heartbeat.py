@@ -37,7 +37,7 @@ def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None
     heartbeat.begin("schedule 3")
     for _ in range(6):
         heartbeat.sampler.look(sys._getframe())
-    here = "now in test_what_goes_on_is_told_after_five_seconds_and_then_every_ten (test_heartbeat.py)"
+    here = "now in test_a_long_step_is_reported_after_five_seconds_and_then_every_ten (test_heartbeat.py)"
     assert told == [f"schedule 3 for {seconds} s, {here}" for seconds in (5, 16, 26)]
 
 

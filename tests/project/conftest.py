@@ -34,9 +34,10 @@ def installed(distribution: Path, tmp_path_factory: pytest.TempPathFactory) -> P
     install = ["install", "--quiet", "--no-deps", "--no-index", "--no-compile", str(wheel)]
     subprocess.run([sys.executable, "-m", "pip", "--python", str(python), *install], check=True, capture_output=True)
     paths = sysconfig.get_paths()
+    borrowed = dict.fromkeys([paths["purelib"], paths["platlib"], *(path for path in sys.path if path.endswith("site-packages"))])
     (packages,) = home.glob("lib/python*/site-packages")
     # Looked at after the environment's own packages, so ours is the wheel's.
-    (packages / "borrowed.pth").write_text(f"{paths['purelib']}\n{paths['platlib']}\n", encoding="utf-8")
+    (packages / "borrowed.pth").write_text("".join(f"{path}\n" for path in borrowed), encoding="utf-8")
     return python
 
 

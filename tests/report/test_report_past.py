@@ -118,7 +118,7 @@ def test_a_small_limit_keeps_the_heaviest_lines() -> None:
     left, *lines = explained(1)
     assert left.endswith(" events of less weight left out)")
     assert lines == [whole[-1]]
-    with pytest.raises(ValueError, match="told in 0 lines: give a limit of at least 1"):
+    with pytest.raises(ValueError, match="shown in 0 lines: give a limit of at least 1"):
         explained(0)
 
 

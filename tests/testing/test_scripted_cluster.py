@@ -70,7 +70,7 @@ def test_a_kill_waits_for_its_kill_point_and_fails_the_script_if_that_never_come
         with pytest.raises(Unknown):
             cluster.call("write", 1)
         assert cluster.down == ("n1",)
-    with pytest.raises(ClusterError, match="never struck"), Cluster(Correct) as cluster:
+    with pytest.raises(ClusterError, match="never injected"), Cluster(Correct) as cluster:
         cluster.kill("n2", at="before-store")
 
 
