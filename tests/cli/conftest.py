@@ -27,5 +27,5 @@ def killpoint(capsys: pytest.CaptureFixture[str]) -> Killpoint:
 
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
-    """These tests are about what is told of a failure, not about how small it gets."""
+    """Limit shrinking, because these tests check the report of a failure and not its size."""
     monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 150)
