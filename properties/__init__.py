@@ -1,7 +1,6 @@
-"""What must hold: histories, sequential specifications, checkers, the history graph.  Pure; imports nothing of ours.
+"""Histories, sequential specifications, checkers and the history graph.  This package imports no other part of Killpoint.
 
-The names below are imported when they are first asked for: whoever needs histories need not wait for every checker, and each host of
-a real run is a process that begins with this.
+Public names are imported on first use.  Every host process of a real run imports this package, and should not have to load every checker.
 """
 
 import os
@@ -12,7 +11,7 @@ assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.properties, not as {__name__}: a bare import makes a second copy of every class"
 )
 
-# In a clone this folder is reached through a link; debuggers know its files by the path that people open.
+# In a clone, this folder is reached through a symlink.  Use the real path, so that debuggers match the files that users open.
 __path__[:] = map(os.path.realpath, __path__)
 
 if TYPE_CHECKING:
@@ -126,7 +125,7 @@ __all__ = [
     "verdict_of",
 ]
 
-_HOMES = {
+_NAMES_BY_MODULE = {
     "models.unordered_queue": ("UnorderedQueue",),
     "invariants.safety": ("Converges", "NoCrash", "NoDuplicates"),
     "models.queues": ("FifoQueue", "PriorityQueue", "Stack"),
@@ -166,17 +165,17 @@ _HOMES = {
         "UniqueIds",
     ),
 }
-_HOME = {name: module for module, names in _HOMES.items() for name in names}
+_MODULE_BY_NAME = {name: module for module, names in _NAMES_BY_MODULE.items() for name in names}
 
 
 def __getattr__(name: str) -> object:
-    """Import a public name from where it is defined."""
-    if name not in _HOME:
+    """Import a public name from its defining module."""
+    if name not in _MODULE_BY_NAME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = globals()[name] = getattr(import_module(f".{_HOME[name]}", __name__), name)
+    value = globals()[name] = getattr(import_module(f".{_MODULE_BY_NAME[name]}", __name__), name)
     return value
 
 
 def __dir__() -> list[str]:
-    """Every public name, imported or not."""
+    """List every public name, including those that are not imported yet."""
     return sorted({*globals(), *__all__})

@@ -1,24 +1,23 @@
-"""The history graph: what came before what, and why.
+"""The history graph: the ordering and causal relations between operations and events.
 
-A networkx `MultiDiGraph` whose nodes are operations, `("operation", id)`, and, if a trace is given, events, `("event", index)`.
-Edges point from earlier to later and carry a `kind`:
+The graph is a networkx `MultiDiGraph`.  Its nodes are operations, `("operation", id)`, and the events of an optional trace, `("event",
+index)`.  Edges point from earlier to later and have a `kind`:
 
 ==============  ====================================================================================================
-process         the next operation of the same process
-real-time       returned before the other was invoked; transitively reduced (what follows from two others is left out)
-reads-from      from a `write` to a `read`, or a `put` to a `get`, that returned its value, if only one write can be meant
-program         the next event of the same host
-cause           the event that made this one happen (the send of a delivery, the strike of a kill)
-invoke          from the event of the invocation to the operation
-complete        from the operation to the event of its completion
+process         To the next operation of the same process.
+real-time       The first operation returned before the second was invoked.  Transitively reduced.
+reads-from      From a `write` or `put` to a `read` or `get` that returned its value, if no other write matches.
+program         To the next event of the same host.
+cause           From an event to its effect, such as from a send to its delivery.
+invoke          From the invocation event to the operation.
+complete        From the operation to its completion event.
 ==============  ====================================================================================================
 
-`program`, `cause`, `process`, `invoke` and `complete` together are Lamport's happened-before; `causal_past` follows them
-backwards.  Real time is not among them: that one operation ended before another began does not mean that it had a part in it.
+`program`, `cause`, `process`, `invoke` and `complete` together form Lamport's happened-before relation, which `causal_past` follows
+backwards.  Real time is not part of it: an operation that ended before another began need not have influenced it.
 
-Cost: O(n log n) time and, for n operations of which c overlap, O(n c) real-time edges.  This is the graph that people and graph
-algorithms look at; checkers of long histories use arrays.  networkx is imported when a graph is made, which takes half a second
-the first time.
+Cost: O(n log n) time and O(n c) real-time edges, for n operations with concurrency c.  The graph is meant for users and graph algorithms.
+Checkers of long histories use arrays instead.  networkx is imported when the first graph is built, which takes half a second.
 """
 
 from __future__ import annotations
@@ -57,16 +56,16 @@ __all__ = [
 ]
 
 Node: TypeAlias = tuple[Literal["operation", "event"], int]
-"""An operation by its id, or an event by its index."""
+"""A graph node: an operation id or an event index, tagged with its type."""
 
 HistoryGraph: TypeAlias = "nx.MultiDiGraph[Node]"
-"""What `history_graph` makes."""
+"""The type of graph that `history_graph` returns."""
 
 HAPPENED_BEFORE = frozenset({"process", "program", "cause", "invoke", "complete"})
 
 
 class TraceEventLike(Protocol):
-    """An event of a full trace, wherever it comes from: `sim.trace.TraceEvent` is one."""
+    """The interface of an event in a full trace, such as `sim.trace.TraceEvent`."""
 
     @property
     def index(self) -> int:
@@ -75,48 +74,53 @@ class TraceEventLike(Protocol):
 
     @property
     def time(self) -> float:
-        """Virtual seconds."""
+        """The time of the event, in virtual seconds."""
         ...
 
     @property
     def kind(self) -> str:
-        """send, deliver, disk, invoke, complete, kill, ..."""
+        """The event type, such as `send`, `deliver`, `disk`, `invoke`, `complete` or `kill`."""
         ...
 
     @property
     def host(self) -> str | None:
-        """The host it happened on."""
+        """The host on which the event happened, if any."""
         ...
 
     @property
     def cause(self) -> int | None:
-        """The index of the event that made it happen."""
+        """The index of the event that caused this one, if any."""
         ...
 
     @property
     def detail(self) -> Mapping[str, Value]:
-        """What else is known."""
+        """Further fields, which depend on `kind`."""
         ...
 
 
 class Cycle(NamedTuple):
-    """Why a register is not linearizable: in each pair the first operation must come before the second, and that goes round.
+    """A cycle of ordering constraints that proves a register history not linearizable.
 
-    A read of a value that nobody wrote stands alone, before itself.
+    In each pair of `steps`, the first operation must precede the second.  A read of a value that was never written is paired with itself.
     """
 
     steps: tuple[tuple[Operation, Operation], ...]
 
     def words(self) -> list[str]:
-        """One line for each step."""
+        """Return one line of text for each step."""
         return [f"{first.describe()}   must come before   {second.describe()}" for first, second in self.steps]
 
 
 def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLike] = ()) -> HistoryGraph:
-    """The graph of these operations and, if given, of the events of the full trace of the same run.
+    """Build the history graph of some operations.
 
-    Nodes of operations have the attribute `operation`, those of events `event`.  networkx's writers, such as `write_graphml`, get
-    the fields of these objects as plain attributes.
+    Args:
+        operations: The operations, in any order.
+        trace: The events of the full trace of the same run, to add as nodes.
+
+    Returns:
+        The graph.  Operation nodes have the attribute `operation`, and event nodes have `event`.  networkx's writers, such as
+        `write_graphml`, see the fields of these objects as plain attributes.
     """
     graph = empty_graph()
     known = sorted(operations, key=lambda operation: operation.invoked)
@@ -224,10 +228,10 @@ def _add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike]) -> None:
 
 
 def _real_time(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
-    """The transitive reduction of real-time order: an interval order, so one sweep over the returns is enough.
+    """Yield the transitive reduction of the real-time order.  It is an interval order, so one sweep over the returns is enough.
 
-    `a` precedes `b` with nothing between them if and only if `a` returned before `b` was called, and after the last call among
-    all that returned before `b` was called.
+    `a` directly precedes `b` if and only if `a` returned before `b` was invoked, and no operation that also returned before `b` was invoked
+    began after `a` returned.
     """
     returned = sorted(
         (operation.completed, operation.invoked, position)
@@ -246,7 +250,7 @@ def _real_time(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Ope
 
 
 def operations_of(graph: HistoryGraph) -> list[Operation]:
-    """The operations of a graph, in the order of their invocations."""
+    """Return the operations of a graph in invocation order."""
     found = [data["operation"] for _node, data in graph.nodes(data=True) if "operation" in data]
     return sorted(found, key=lambda operation: operation.invoked)
 
@@ -257,7 +261,7 @@ def events_of(graph: HistoryGraph) -> list[TraceEventLike]:
 
 
 def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value] | None]) -> dict[Value, list[int]]:
-    """Items that are selected more than once, with the ids of the operations that they come from."""
+    """Return the items that `select` yields more than once, each with the ids of the operations that contain it."""
     found: dict[Value, list[int]] = {}
     for operation in operations_of(graph):
         for item in select(operation) or ():
@@ -266,9 +270,9 @@ def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value
 
 
 def reads_from(graph: HistoryGraph, write: str = "write", read: str = "read") -> list[tuple[int, int]]:
-    """Pairs of ids (write, read): the read returned the value, and only that write can have written it.
+    """Return the reads-from relation as pairs of operation ids, (write, read).
 
-    A value that two writes may have written gives no pair; nor does one that nobody wrote.
+    A read is included only if exactly one write can have written its result.  `write` and `read` are the function names to look for.
     """
     return [(source.id, reader.id) for source, reader in _reads_from(operations_of(graph), write, read)]
 
@@ -301,15 +305,23 @@ def _gets_from(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Ope
 
 
 def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
-    """Why the history of a register whose written values are all different is not linearizable; empty if it is.
+    """Find the cycles that make a register history with unique writes not linearizable.
 
-    All operations of one value must stand together, the write first.  So if any of them precedes, in real time, any of another
-    value, the whole first group precedes the second.  The register is linearizable if and only if these orders of groups have no
-    cycle and no read returned before its write was invoked.  Cost: quadratic in the number of values; for small runs, and to
-    cross-check the search.
+    In a linearization, all operations on one value are contiguous, with the write first.  So if any of them precedes an operation on
+    another value in real time, the whole first group precedes the second.  The history is linearizable if and only if this order of groups
+    is acyclic and no read returned before its write was invoked.
+
+    Cost: quadratic in the number of values.  Use it for small runs and to cross-check the search.
+
+    Args:
+        graph: The history graph.
+        initial: The register's initial value.
+
+    Returns:
+        The cycles, or an empty list if the history is linearizable.
 
     Raises:
-        ValueError: two writes of one value, or of the initial one, or operations other than `write` and `read`.
+        ValueError: a value is written twice, the initial value is written, or an operation is neither `write` nor `read`.
     """
     import networkx as nx  # noqa: PLC0415  # half a second
 
@@ -358,7 +370,7 @@ def _before(first: Operation, second: Operation) -> bool:
 
 
 def _witness(first: Sequence[Operation], second: Sequence[Operation], is_initial: bool) -> tuple[Operation, Operation] | None:
-    """Two operations that show that the first group comes before the second.  The initial value comes before everything."""
+    """Return two operations that prove that the first group precedes the second, or None.  The initial value precedes all others."""
     last = max(second, key=lambda operation: operation.invoked)
     if is_initial:
         return first[0], last
@@ -368,12 +380,12 @@ def _witness(first: Sequence[Operation], second: Sequence[Operation], is_initial
 
 
 def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
-    """The part of the graph that happened before any of these operations and events (Lamport 1978), and they themselves.
+    """Return the subgraph of `ends` and everything that happened before any of them (Lamport 1978).
 
-    Without a trace the past of an operation is what its process did before.
+    In a graph without a trace, the past of an operation is the earlier operations of its process.
 
     Raises:
-        KeyError: one of them is not in the graph.
+        KeyError: one of `ends` is not in the graph.
     """
     import networkx as nx  # noqa: PLC0415  # half a second
 
@@ -382,11 +394,11 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
     for node in ends:
         if node not in graph:
             raise KeyError(f"there is no {node[0]} {node[1]} in the graph")
-        # What a client learnt is known when its operation completes.
+        # Start from the completion event, because the client learns the result only then.
         completions = [later for _node, later, data in graph.out_edges(node, data=True) if data["kind"] == "complete"]
         last = next(iter(completions), node)
         past |= nx.ancestors(causal, last) | {last}
-    # Node by node, because a subgraph of networkx may come in the order of a set.
+    # Copy node by node, because a networkx subgraph may iterate in set order.
     part = empty_graph()
     part.add_nodes_from((found, data) for found, data in graph.nodes(data=True) if found in past)
     for earlier, later, data in causal.edges(data=True):
@@ -400,7 +412,7 @@ def _happened_before(_earlier: Node, _later: Node, kind: object) -> bool:
 
 
 def causal_words(past: HistoryGraph) -> list[str]:
-    """A causal past in words, in order, one line for each event (for each operation where there is no trace)."""
+    """Describe a causal past in order, with one line per event, or one per operation if the graph has no events."""
     events = events_of(past)
     if events:
         return [f"{event.time:12.6f} s  {event.host or '-':6} {event_words(event)}" for event in events]
@@ -416,11 +428,11 @@ def event_words(event: TraceEventLike) -> str:
 
 
 def _details(event: TraceEventLike) -> str:
-    # None is a message like any other, and an answer; elsewhere it is that there is nothing to say.
-    telling = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
-    shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in telling)}
-    return ", ".join(f"{name} {_shown(value)}" for name, value in shown.items())
+    # None is a real value for a message body or an ok result.  In other fields it means "not set".
+    nullable = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
+    shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in nullable)}
+    return ", ".join(f"{name} {_format_value(value)}" for name, value in shown.items())
 
 
-def _shown(value: Value) -> str:
+def _format_value(value: Value) -> str:
     return value if isinstance(value, str) and len(value) < 40 else render(value)

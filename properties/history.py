@@ -1,19 +1,24 @@
-"""The vocabulary of what happened: operations, events, histories.
+"""Operations, events and histories.
 
-An **operation** is invoked by a **process** and ends `ok`, `fail` (it certainly did not happen) or `info` (nobody knows: it
-stays pending for ever, as in Jepsen).  A process is a single thread of control, so it has at most one open operation; a client
-whose operation ended `info` goes on under a new process name.
+A **process** invokes an **operation**, which ends in one of three ways, as in Jepsen:
 
-What a run leaves behind is a sequence of **events**, in one total order: the global event index, which no two events share.
-Real time order in Killpoint *is* that order.  Virtual time (seconds) is for people: two events may carry the same time, and a
-host's skewed clock never enters.  Besides invocations and completions the sequence holds what hosts said of themselves
-(`Observe`) and what the world did to them (`Incident`), because properties such as convergence or election safety speak of those.
+- `ok`: it took effect.
+- `fail`: it certainly did not take effect.
+- `info`: the outcome is unknown, and the operation stays pending forever.
 
-Histories that were recorded elsewhere have closed intervals, so a completion and an invocation at the same instant are
-concurrent; readers give such events an order in which invocations come first.
+A process is a single thread of control, so it has at most one open operation.  After an `info`, the client continues under a new process
+name.
 
-Events are msgspec structs: creating one costs a fraction of a microsecond, and they encode themselves.  Those of which there are
-millions are not tracked by the garbage collector: values are immutable, so nothing in them can be part of a cycle.
+A **history** is a sequence of **events**, totally ordered by a unique event index.  This order is what Killpoint means by real-time order.
+Virtual time in seconds is for display: two events may have the same time, and skewed host clocks are never used.  Besides invocations and
+completions, a history holds state that hosts report (`Observe`) and faults and lifecycle events (`Incident`).  Properties such as
+convergence and election safety need those.
+
+In recorded histories, intervals are closed, so a completion and an invocation at the same instant are concurrent.  The readers put the
+invocation first.
+
+Events are msgspec structs, which are serializable and take a fraction of a microsecond to create.  The garbage collector does not track the
+most numerous ones.  That is safe because values are immutable and cannot form reference cycles.
 """
 
 from __future__ import annotations
@@ -51,7 +56,7 @@ Value: TypeAlias = object
 
 
 class Outcome(StrEnum):
-    """How an operation ended.  `info` means that nobody knows whether it happened."""
+    """How an operation ended: it took effect (`ok`), it did not (`fail`), or either is possible (`info`)."""
 
     OK = "ok"
     FAIL = "fail"
@@ -59,11 +64,20 @@ class Outcome(StrEnum):
 
 
 OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
-"""The same for who asks a million times: CPython 3.11 takes ten times as long to find a member of an enumeration as a global name."""
+"""Aliases for hot loops.  CPython 3.11 looks up a global ten times faster than an enum member."""
 
 
 class Invoke(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, tag="invoke"):
-    """A process began an operation.  `time` is in virtual seconds."""
+    """The event that starts an operation.
+
+    Attributes:
+        index: The event's position in the total order of events.
+        time: Virtual seconds.
+        process: The name of the invoking process.
+        operation: The operation's id, unique in the history.
+        function: The operation's name, such as `write`.
+        argument: The operation's argument.
+    """
 
     index: int
     time: float
@@ -74,7 +88,17 @@ class Invoke(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, 
 
 
 class Complete(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, tag="complete"):
-    """An operation ended.  `result` is what the client learnt; `error` says why it is not `ok`."""
+    """The event that ends an operation.
+
+    Attributes:
+        index: The event's position in the total order of events.
+        time: Virtual seconds.
+        process: The name of the invoking process.
+        operation: The id from the matching `Invoke`.
+        outcome: How the operation ended.
+        result: The value that the client received.
+        error: The reason why the outcome is not `ok`, if known.
+    """
 
     index: int
     time: float
@@ -86,7 +110,7 @@ class Complete(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True
 
 
 class Observe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="observe"):
-    """A host said something of itself: `values` holds only what it said now, not what it said before."""
+    """An event in which a host reports its own state.  `values` holds only this report, not the values reported earlier."""
 
     index: int
     time: float
@@ -96,9 +120,12 @@ class Observe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="obse
 
 
 class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="incident"):
-    """The world did something: `kind` is kill, power-loss, restart, pause, resume, cut, heal, crash, calm, ...
+    """A fault or lifecycle event of a run.
 
-    `host` is the host it happened to, or None when it concerns the network or the whole run.
+    Attributes:
+        kind: For example `kill`, `power-loss`, `restart`, `pause`, `resume`, `cut`, `heal`, `crash` or `calm`.
+        host: The affected host, or None if the event concerns the network or the whole run.
+        detail: Further fields, which depend on `kind`.
     """
 
     index: int
@@ -111,15 +138,17 @@ class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="inc
 Event: TypeAlias = Invoke | Complete | Observe | Incident
 
 EVENTS: tuple[type[Event], ...] = (Invoke, Complete, Observe, Incident)
-"""All kinds there are."""
+"""All event classes."""
 
 
 class Operation(msgspec.Struct, frozen=True, gc=False):
     """One operation, from invocation to completion.
 
-    `invoked` and `completed` are event indices; `completed` is None while the operation is pending and for `info`, which is
-    pending for ever.  `invoked_at` and `completed_at` are virtual seconds, for people; for `info`, `completed_at` says when
-    the client gave up.
+    Attributes:
+        invoked: The event index of the invocation.
+        completed: The event index of the completion.  None while the operation is open, and for `info`, which stays pending forever.
+        invoked_at: The time of the invocation, in virtual seconds.
+        completed_at: The time of the completion, if any.  For `info`, the time when the client gave up.
     """
 
     id: int
@@ -136,25 +165,25 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def ok(self) -> bool:
-        """True if the client was told that it happened."""
+        """True if the operation completed successfully."""
         return self.outcome is OK
 
     @property
     def pending(self) -> bool:
-        """True if nobody knows whether it happened, so it may take effect at any later moment, or never."""
+        """True if the outcome is unknown, so the operation may take effect at any later time, or never."""
         return self.outcome is INFO
 
     @property
     def who(self) -> str:
-        """Its process in a sentence: `c1`, but `process 1` for what has only a number."""
+        """The process name for use in a sentence: `c1`, or `process 1` if the name starts with a digit."""
         return f"process {self.process}" if self.process[:1].isdigit() else self.process
 
     def describe(self) -> str:
-        """`c1 write(5) -> ok`, on one line."""
+        """Format the operation with its process on one line, as in `c1 write(5) -> None`."""
         return f"{self.process} {self.called()}"
 
     def called(self) -> str:
-        """`write(5) -> ok`."""
+        """Format the operation without its process, as in `read() -> 5`."""
         argument = "" if self.argument is None else render(self.argument)
         end = {Outcome.OK: render(self.result), Outcome.FAIL: "fail", Outcome.INFO: "unknown"}[self.outcome]
         why = f" ({self.error})" if self.error else ""
@@ -162,15 +191,15 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
 
 
 DEEPEST = 30
-"""How many brackets within brackets are shown."""
+"""The deepest tuple nesting that `render` shows."""
 
 
 LONGEST_NUMBER = 400
-"""Characters of an integer that is shown as a whole: more than any double has digits."""
+"""The most characters of an integer that `render` shows in full.  No double has this many digits."""
 
 
 def spelled(value: Value) -> str:
-    """All of a value, as `repr` has it, which fails at integers of thousands of digits: they are hexadecimal here."""
+    """Return `repr(value)`, but use hexadecimal for integers with so many digits that `repr` fails."""
     try:
         return repr(value)
     except ValueError:
@@ -181,7 +210,7 @@ def spelled(value: Value) -> str:
 
 
 def render(value: Value, depth: int = 0) -> str:
-    """A value as a person would write it, long byte strings, texts, numbers and tuples shortened."""
+    """Format a value for a message, shortening long bytes, strings, integers and tuples."""
     if isinstance(value, tuple) and type(value) is tuple:
         if depth == DEEPEST:
             return "(...)"
@@ -198,31 +227,42 @@ def render(value: Value, depth: int = 0) -> str:
 
 
 def same(one: Value, other: Value) -> bool:
-    """True if two values are equal and nothing in them is of another type: to Python, true equals 1 and false 0."""
+    """Return True if two values are equal and have the same types throughout.  Unlike `==`, this distinguishes True from 1."""
     if type(one) is tuple and type(other) is tuple:
         return len(one) == len(other) and all(map(same, one, other))
     return type(one) is type(other) and one == other
 
 
 class HistoryError(ValueError):
-    """A history that cannot have happened: says what is wrong, with which operation, and where it was read."""
+    """A history is malformed.  The message names the problem, the operation and, if known, its place in the file."""
 
 
 class History(Sequence[Event]):
-    """The events of one run, in order.  Immutable once made.
+    """An immutable sequence of the events of one run.
 
-    Building checks what must hold of any history: indices rise, times do not go backwards, a completion follows its
-    invocation, a process has at most one open operation.  An outcome may be given as its text, a process as a number.  Cost: one pass.
+    The constructor checks, in one pass, that:
+
+    - event indices increase, and times do not decrease
+    - each completion follows its invocation
+    - a process has at most one open operation
+
+    Args:
+        events: The events in order.  An outcome may be given as a string, and a process as an integer.
 
     Raises:
-        HistoryError: the first of those rules that is broken, with the event and the operation.
+        HistoryError: an event breaks one of these rules.  The message names the first such event.
+
+    Example:
+        >>> history = History([Invoke(0, 0.0, "c1", 0, "read"), Complete(1, 0.1, "c1", 0, "ok", 5)])
+        >>> history.operations[0].describe()
+        'c1 read() -> 5'
     """
 
     keyed: bool = False
-    """Whether the file that it was read from names a key beside the values, so that arguments are (key, value)."""
+    """Whether the source file has a separate key field, in which case arguments are (key, value) pairs."""
 
     invoked: bool = True
-    """Whether invocations were recorded.  If not, each operation begins as early as it can."""
+    """Whether invocations were recorded.  If not, each operation is assumed to begin as early as possible."""
 
     def __init__(self, events: Iterable[Event]) -> None:
         self._events: tuple[Event, ...] = tuple(map(typed, events))
@@ -230,28 +270,28 @@ class History(Sequence[Event]):
 
     @classmethod
     def simulated(cls, events: Iterable[Event]) -> History:
-        """That of a simulated run, which cannot break the rules: they are checked when somebody asks for `operations`, as few do."""
+        """Wrap the events of a simulated run, which are well-formed.  Validation is deferred until `operations` is first read."""
         history = cls(())
         history._events, history._operations = tuple(events), None
         return history
 
     @property
     def operations(self) -> tuple[Operation, ...]:
-        """Operations in the order of their invocations.  One that never completed has outcome `info`."""
+        """The operations in invocation order.  An operation that never completed has the outcome `info`."""
         if self._operations is None:
             self._operations = tuple(_pair(self._events))
         return self._operations
 
     def places(self, ids: Iterable[int]) -> dict[int, int]:
-        """At which place, from 0, the operations with these ids stand among all; in their file, if they were read from one."""
+        """Map each operation id to its position among all operations, from 0.  For a recorded history, this is the position in the file."""
         wanted = {*ids}
         return {one.id: place for place, one in enumerate(self.operations) if one.id in wanted}
 
     def operation(self, operation: int) -> Operation:
-        """The operation with this id.
+        """Return the operation with this id.
 
         Raises:
-            KeyError: there is none.
+            KeyError: no operation has this id.
         """
         return self._by_id[operation]
 
@@ -283,21 +323,21 @@ class History(Sequence[Event]):
 
 
 class Rules:
-    """What must hold of any history, checked event by event: see `History`.
-
-    Raises:
-        HistoryError: from `follow`: the event cannot follow those before it; says why.
-    """
+    """An incremental validator for the well-formedness rules that `History` lists."""
 
     def __init__(self) -> None:
         self._open: dict[str, int] = {}
         self._last_index, self._last_time = -1, float("-inf")
-        # Numbers of operations mostly rise one by one, and of those only the last is kept.
+        # Operation ids are usually consecutive, so store only the next expected id and the exceptions.
         self._next_number = 0
         self._other_numbers: set[int] = set()
 
     def follow(self, event: Event) -> None:
-        """Take the next event."""
+        """Validate the next event.
+
+        Raises:
+            HistoryError: the event cannot follow the earlier ones.
+        """
         if event.index <= self._last_index:
             raise HistoryError(f"event {event.index} comes after event {self._last_index}: indices must rise")
         if not event.time >= self._last_time:
@@ -324,18 +364,18 @@ class Rules:
                 raise HistoryError(
                     f"event {event.index} completes operation {event.operation} of {event.process}, which is not open"
                 )
-            # After `info` the process name is spent: its operation stays open for ever.
+            # An `info` operation stays open forever, so its process name cannot be used again.
             if event.outcome is not Outcome.INFO:
                 del self._open[event.process]
 
 
 def typed(event: Event) -> Event:
-    """The event, with a member of `Outcome` and the name of a process where somebody wrote a text and a number.
+    """Return the event with a string outcome converted to `Outcome`, and an integer process converted to a string.
 
-    Structs do not check their fields, and an outcome that is none of ours would count as unknown, with which all is valid.
+    Structs do not validate their fields.  An unrecognized outcome would count as unknown, which could make any history pass.
 
     Raises:
-        HistoryError: it has another outcome, or another process.
+        HistoryError: the outcome is not recognized, or the process is neither a string nor an integer.
     """
     if type(event) is Complete:
         if type(event.outcome) is Outcome and type(event.process) is str:
@@ -357,7 +397,7 @@ def typed(event: Event) -> Event:
 
 
 def _pair(events: tuple[Event, ...]) -> Iterator[Operation]:
-    """Operations from events, checking the rules on the way."""
+    """Validate the events, and pair invocations with completions into operations."""
     invocations: dict[int, Invoke] = {}
     completions: dict[int, Complete] = {}
     follow = Rules().follow
@@ -372,9 +412,9 @@ def _pair(events: tuple[Event, ...]) -> Iterator[Operation]:
 
 
 def operation_of(invoke: Invoke, complete: Complete | None) -> Operation:
-    """The operation that these two events make; without a completion it is `info`."""
+    """Build an operation from its invocation and completion.  Without a completion, the outcome is `info`."""
     number, process, function, argument = invoke.operation, invoke.process, invoke.function, invoke.argument
-    # By place and not by name, which takes half the time.
+    # Positional arguments take half the time of keywords.
     if complete is None:
         return Operation(number, process, function, argument, INFO, None, None, invoke.index, None, invoke.time, None)
     outcome, result, error = complete.outcome, complete.result, complete.error
@@ -386,10 +426,10 @@ _RENAMED = re.compile(r"(.+)[./]\d+")
 
 
 def clients_of(operations: Sequence[Operation]) -> dict[str, str]:
-    """The clients that go on under new names after an `info`, by these: `c1` for `c1/2`, and for `c1.2` of a simulation.
+    """Map each process name that a client took after an `info` to the client's first name, such as `c1/2` or `c1.2` to `c1`.
 
-    `operations` are all there are, in the order of their invocations.  What was recorded under such a name is no other client's unless
-    that had ended `info` before.  Cost: one pass.
+    `operations` must be the whole history in invocation order.  A name counts as a continuation only if the client's previous operation had
+    already ended `info`.  Cost: one pass.
     """
     named = dict.fromkeys(one.process for one in operations)
     earlier = {name: found[1] for name in named if (found := _RENAMED.fullmatch(name)) and found[1] in named}
@@ -397,7 +437,7 @@ def clients_of(operations: Sequence[Operation]) -> dict[str, str]:
         return {}
     clients: dict[str, str] = {}
     last: dict[str, Operation] = {}
-    """Of each client, under whatever name."""
+    """The latest operation of each client, under any of its names."""
     for one in operations:
         name = one.process
         client = clients.get(name, name)

@@ -1,22 +1,27 @@
-"""What Raft promises about its insides: five properties, checked online on what hosts say of themselves.
+"""Raft's internal invariants, checked online from the state that hosts report.
 
-The paper's figure 3 without leader append-only: election safety, log matching, leader completeness, state-machine safety; and what its
-figure 2 demands of every host, persistent state.  They fail long before a client can notice, and close to the cause.
+Four come from figure 3 of the Raft paper: election safety, log matching, leader completeness and state machine safety.  The fifth is the
+persistent state of figure 2.  They fail close to the cause, long before a client can notice.
 
-Hosts tell (`Observe`), once it is durable: `role` and `term` when they change; `log=(first, ((term, chain), ...))`, from index `first` on
-the log is now exactly this; `commit=index`; `applied=(index, chain)`, applied up to there; `vote=(term, name)`, whom the host has voted
-for in a term.  A **chain** is a hash of an entry and of the chain before it, so equal chains mean equal prefixes, and whole logs are
-compared by one string.  A new incarnation starts with an empty log and tells what it recovered: its log, and its vote, whose name is None
-if it knows of none.
+Hosts report these values with `host.observe`, once the change is durable:
 
-A host that compacts its log tells `snapshot=(index, term, chain)`: up to this entry its log is the one with this chain, whether it still
-has the entries, got a snapshot from the leader, or found one on its disk.  What it does not tell again is taken from whoever told of the
-same chain before, this host's earlier incarnation or another host; so compacted logs are compared entry by entry, like others.  Where
-nobody has told of it (a cluster that began with a backup), entries before the snapshot are not judged.
+- `role` and `term`, when they change.
+- `log=(first, ((term, chain), ...))`: from index `first` on, the log now consists of exactly these entries.
+- `commit=index`: the commit index.
+- `applied=(index, chain)`: the last applied entry.
+- `vote=(term, name)`: the host's vote in a term.
+- `snapshot=(index, term, chain)`: the log up to this entry has this chain.  Report it after compacting the log, receiving a snapshot or
+  loading one from disk.
 
-Cost: constant for a role or a commit, plus one step per committed term at an election; one dictionary entry per log entry told;
-for `applied` constant where another host was there before, else one step per entry; for a snapshot constant on the host that took it,
-else a copy of the log's chains.  A hash collision (64 bits) hides a fault.
+A **chain** is a hash of an entry and the previous chain.  Equal chains mean equal log prefixes, so one string compares whole logs.  A new
+incarnation starts with an empty log and reports the log and the vote that it recovered.  The vote's name is None if it has none.
+
+The entries before a snapshot are copied from any host or earlier incarnation that reported the same chain, so compacted logs are still
+compared entry by entry.  If no host reported that chain, as in a cluster restored from a backup, those entries are not checked.
+
+Cost: constant for a role or a commit, plus one step per committed term at an election.  Each reported log entry takes one dictionary entry.
+`applied` is constant if another host has reached that index, and otherwise one step per entry.  A snapshot is constant on the host that
+took it, and otherwise copies the log's chains.  A collision of the 64-bit hash can hide a violation.
 """
 
 from __future__ import annotations
@@ -32,14 +37,15 @@ from .verdict import Evidence, Status, Verdict
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]
 
-_Told: TypeAlias = tuple[int, tuple[tuple[int, str], ...]]
+_LogReport: TypeAlias = tuple[int, tuple[tuple[int, str], ...]]
 _Snapshot: TypeAlias = tuple[int, int, str]
 
 
 class _Host:
-    """What one incarnation of a host has told.  `chains[i - 1]` is its log's chain at i, empty where it is not known.
+    """The state that one incarnation of a host has reported.
 
-    `before` are the chains of the incarnation before, until this one tells of its log.
+    `chains[i - 1]` is the chain at log index i, or empty if unknown.  `before` holds the previous incarnation's chains until this
+    incarnation reports its log.
     """
 
     __slots__ = ("applied", "before", "chains", "incarnation", "leads", "term")
@@ -55,8 +61,8 @@ class _Host:
     def chain(self, index: int) -> str:
         return self.chains[index - 1] if 0 < index <= len(self.chains) else ""
 
-    def replace(self, told: _Told) -> None:
-        first, entries = told
+    def replace(self, reported: _LogReport) -> None:
+        first, entries = reported
         del self.chains[first - 1 :]
         self.chains += [""] * (first - 1 - len(self.chains))
         self.chains += [chain for _, chain in entries]
@@ -64,14 +70,14 @@ class _Host:
 
 
 class _Monitor:
-    """Folds observations into hosts, and leaves it to the property what to make of them."""
+    """Base class of the Raft monitors.  It tracks each host's reported state and calls `check` after every observation."""
 
     name: ClassVar[str]
     promise: ClassVar[str]
 
     kinds: ClassVar[tuple[type[Event], ...]] = (Observe,)
     observations: ClassVar[tuple[str, ...]]
-    """Those that tell of a host what the property needs to know."""
+    """The observation names that the property needs."""
 
     def __init__(self) -> None:
         self._hosts: dict[str, _Host] = {}
@@ -100,7 +106,7 @@ class _Monitor:
         return verdict
 
     def _log_of(self, index: int, chain: str) -> list[str]:
-        """The chains of the log that has this chain at this index, as far as anybody told of it."""
+        """Return the chains of a reported log that has `chain` at `index`.  If there is none, the earlier chains are empty."""
         for host in self._hosts.values():
             for chains in (host.chains, host.before):
                 if index <= len(chains) and chains[index - 1] == chain:
@@ -123,8 +129,8 @@ def _at(event: Observe) -> str:
     return f"{event.time:.3f} s (event {event.index})"
 
 
-def _both(one: Observe, other: Observe) -> str:
-    """Who told of these two: `n1 and n2`, or `n1`."""
+def _host_names(one: Observe, other: Observe) -> str:
+    """Name the hosts of two events: `n1 and n2`, or just `n1`."""
     return " and ".join(dict.fromkeys((one.host, other.host)))
 
 
@@ -140,19 +146,19 @@ COMMITTED = (
     "one of these rules was broken: only what a majority has stored is committed, up to an entry of the leader's own term; "
     "members keep what they have stored, and do not vote for a candidate whose log is older than theirs; two majorities share a member"
 )
-"""Rules that together exclude what was seen.  Which of them was broken, the record does not show."""
+"""The Raft rules that together prevent this violation.  The history does not show which one was broken."""
 
 
 class ElectionSafety(msgspec.Struct, frozen=True):
-    """At most one leader is elected in a term.  A host that leads the same term again after a restart counts as a second.
+    """At most one leader is elected in each term.  A host that leads the same term again after a restart counts as a second leader.
 
-    Assumes that hosts tell `role` and `term` in one event when both change.  Evidence: `two-leaders`.
+    Hosts must report `role` and `term` in one event when both change.  Evidence: `two-leaders`.
     """
 
     name: ClassVar[str] = "ElectionSafety"
 
     def start(self) -> _Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _ElectionSafety()
 
 
@@ -184,7 +190,7 @@ class _ElectionSafety(_Monitor):
 
 
 class LogMatching(msgspec.Struct, frozen=True):
-    """If two logs, at whatever times, hold an entry of the same index and term, they are the same up to there.
+    """If two logs ever hold an entry with the same index and term, they are identical up to that entry.
 
     Evidence: `log-mismatch`.
     """
@@ -192,7 +198,7 @@ class LogMatching(msgspec.Struct, frozen=True):
     name: ClassVar[str] = "LogMatching"
 
     def start(self) -> _Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _LogMatching()
 
 
@@ -205,8 +211,8 @@ class _LogMatching(_Monitor):
         super().__init__()
         self._seen: dict[tuple[int, int], tuple[str, Observe]] = {}
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:  # noqa: ARG002  # the log as told is all it needs
-        for index, term, chain in _entries_told(event):
+    def check(self, event: Observe, host: _Host) -> Verdict | None:  # noqa: ARG002  # only the reported log is needed
+        for index, term, chain in _reported_entries(event):
             other_chain, other = self._seen.setdefault((index, term), (chain, event))
             if other_chain != chain:
                 what = f"had an entry of term {term} at index {index}"
@@ -215,13 +221,13 @@ class _LogMatching(_Monitor):
                     f"{event.host} {what} at {_at(event)}; its log up to there: {chain}",
                     "a leader makes one entry per index and term, so these logs should be the same up to there",
                 )
-                reason = f"{_both(other, event)} had different logs up to index {index}, each with an entry of term {term} there"
+                reason = f"{_host_names(other, event)} had different logs up to index {index}, each with an entry of term {term} there"
                 return self.violated("log-mismatch", reason, lines, other, event)
         return None
 
 
-def _entries_told(event: Observe) -> Iterator[tuple[int, int, str]]:
-    """(index, term, chain) of each entry that an event tells of."""
+def _reported_entries(event: Observe) -> Iterator[tuple[int, int, str]]:
+    """Yield (index, term, chain) for each entry that an event reports."""
     values = event.values
     if "snapshot" in values:
         yield cast("_Snapshot", values["snapshot"])
@@ -234,14 +240,14 @@ def _entries_told(event: Observe) -> Iterator[tuple[int, int, str]]:
 class LeaderCompleteness(msgspec.Struct, frozen=True):
     """An entry that is committed in some term is in the log of every leader of a later term.
 
-    A host of term t that tells of a commit knows it from a leader of term t at most, so leaders of terms above t must have it,
-    whether they were elected before or after it was told.  Evidence: `leader-lacks-committed`.
+    A host in term t learns of a commit from a leader of term t or lower.  So every leader of a higher term must have the entry, whether it
+    was elected before or after the commit was reported.  Evidence: `leader-lacks-committed`.
     """
 
     name: ClassVar[str] = "LeaderCompleteness"
 
     def start(self) -> _Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _LeaderCompleteness()
 
 
@@ -266,7 +272,7 @@ class _LeaderCompleteness(_Monitor):
     def __init__(self) -> None:
         super().__init__()
         self._commits: dict[int, _Commit] = {}
-        """By term, the farthest told in it: its chain stands for those before."""
+        """The highest commit reported in each term.  Its chain covers all earlier entries."""
         self._leaders: dict[int, _Leader] = {}
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:
@@ -306,7 +312,7 @@ class _LeaderCompleteness(_Monitor):
 
 
 class StateMachineSafety(msgspec.Struct, frozen=True):
-    """No two hosts, and no two incarnations of one, apply different entries at the same index; what a host applied stays in its log.
+    """No two hosts or incarnations apply different entries at the same index, and an applied entry stays in the host's log.
 
     Evidence: `applied-differs`, `applied-removed`.
     """
@@ -314,7 +320,7 @@ class StateMachineSafety(msgspec.Struct, frozen=True):
     name: ClassVar[str] = "StateMachineSafety"
 
     def start(self) -> _Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _StateMachineSafety()
 
 
@@ -327,10 +333,10 @@ class _StateMachineSafety(_Monitor):
         super().__init__()
         self._applied: dict[int, tuple[str, Observe]] = {}
         self._last: dict[str, tuple[int, str, Observe]] = {}
-        """By host, what its present incarnation applied last."""
+        """The last entry that each host applied."""
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:
-        if "log" in event.values and host.applied and (verdict := self._removed(event, host)) is not None:
+        if "log" in event.values and host.applied and (verdict := self._check_not_removed(event, host)) is not None:
             return verdict
         applied = event.values.get("applied")
         if applied is None:
@@ -351,15 +357,15 @@ class _StateMachineSafety(_Monitor):
                     f"{other.host} had applied index {index} by {_at(other)}; its log up to there: {there}",
                     f"{event.host} had applied index {index} by {_at(event)}; its log up to there: {here}",
                 )
-                reason = f"{_both(other, event)} applied different entries at index {index}, or before it"
+                reason = f"{_host_names(other, event)} applied different entries at index {index}, or before it"
                 if other.host == event.host:
                     restarted = other.incarnation != event.incarnation
                     reason += ", before and after a restart" if restarted else ", one after the other"
                 return self.violated("applied-differs", reason, lines, other, event)
         return None
 
-    def _removed(self, event: Observe, host: _Host) -> Verdict | None:
-        """Whether the log as told now lacks an entry that the host has applied."""
+    def _check_not_removed(self, event: Observe, host: _Host) -> Verdict | None:
+        """Return a violation if the newly reported log lacks an entry that the host has applied."""
         index, chain, applied = self._last[event.host]
         there = host.chain(index)
         if there == chain or (not there and index <= len(host.chains)):
@@ -374,19 +380,24 @@ class _StateMachineSafety(_Monitor):
 
 
 class PersistentState(msgspec.Struct, frozen=True):
-    """What a host has told of its term, its vote and its log, it still has after a restart.
+    """A host keeps its reported term, vote and log across a restart.
 
-    Formula: the first term that an incarnation tells is not below the last one of the incarnation before; and its log then is not the
-    beginning of the former one.  (It may differ at its end: new entries may have taken the place of old ones before that was told.)  Whom
-    it has voted for in a term never changes.  `not_after` names kinds of fault after which nothing is demanded, such as `bit-rot`.
+    - The first term that an incarnation reports is not lower than the last term of the previous incarnation.
+    - Its log at that point is not a proper prefix of the previous log.  The ends may differ, because new entries may have replaced old ones
+      before the host could report it.
+    - A host's vote in a term never changes.
+
     Evidence: `term-lost`, `log-lost`, `vote-lost`.
+
+    Attributes:
+        not_after: Fault kinds, such as `bit-rot`, that turn the check off for the rest of the run.
     """
 
     not_after: frozenset[str] = frozenset()
     name: ClassVar[str] = "PersistentState"
 
     def start(self) -> _Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _PersistentState(self.not_after)
 
 
@@ -399,41 +410,41 @@ class _PersistentState(_Monitor):
     def __init__(self, not_after: frozenset[str]) -> None:
         super().__init__()
         self._not_after = not_after
-        self._excuse = ""
-        """The kind of fault after which nothing is demanded, once it has struck."""
+        self._exempting_fault = ""
+        """The kind of the injected fault that turned the check off, or empty."""
         self._last: dict[str, tuple[_Host, Observe]] = {}
-        """By host, the last incarnation that has told of a term, and the last event of it."""
+        """For each host, the last incarnation that reported a term, and its latest event."""
         self._votes: dict[str, tuple[int, str, Observe]] = {}
-        """By host, its last vote: the term, for whom, and who says so."""
+        """Each host's latest vote: the term, the candidate and the reporting event."""
 
     def feed(self, event: Event) -> Verdict | None:
         if type(event) is Incident and event.kind == "strike" and event.detail.get("fault") in self._not_after:
-            self._excuse = self._excuse or str(event.detail["fault"])
-        return None if self._excuse else super().feed(event)
+            self._exempting_fault = self._exempting_fault or str(event.detail["fault"])
+        return None if self._exempting_fault else super().feed(event)
 
     def finish(self) -> Verdict:
-        return Verdict(self.name, Status.VALID, excused(self._excuse)) if self._excuse and self._verdict is None else super().finish()
+        return Verdict(self.name, Status.VALID, excused(self._exempting_fault)) if self._exempting_fault and self._verdict is None else super().finish()
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:
         verdict = self._compare_votes(event) if "vote" in event.values else None
         return self._compare(event, host) if verdict is None else verdict
 
     def _compare_votes(self, event: Observe) -> Verdict | None:
-        """Whether the host has forgotten a vote, or changed it."""
+        """Return a violation if the host has forgotten or changed a vote."""
         term, name = cast("tuple[int, str | None]", event.values["vote"])
-        known, before, told = self._votes.get(event.host, (0, "", event))
+        known, before, reported = self._votes.get(event.host, (0, "", event))
         if term == known and name != before:
             now = f"has voted for {name}" if name else "does not know that it has voted"
             voted = f"{event.host} voted for {before} in term {term}"
-            lines = (f"{voted}, by {_at(told)}", f"{event.host} {now} in that term, at {_at(event)}")
-            return self.violated("vote-lost", f"{voted}, and later {now} in that term", lines, told, event)
+            lines = (f"{voted}, by {_at(reported)}", f"{event.host} {now} in that term, at {_at(event)}")
+            return self.violated("vote-lost", f"{voted}, and later {now} in that term", lines, reported, event)
         if term > known and name:
             self._votes[event.host] = term, name, event
         return None
 
     def _compare(self, event: Observe, host: _Host) -> Verdict | None:
-        """Whether an incarnation that tells of its term for the first time has what the one before had."""
-        before, told = self._last.get(event.host, (host, event))
+        """When a new incarnation first reports its term, return a violation if it lost the previous term or log entries."""
+        before, reported = self._last.get(event.host, (host, event))
         if before is not host and "term" not in event.values:
             return None
         self._last[event.host] = host, event
@@ -441,14 +452,14 @@ class _PersistentState(_Monitor):
             return None
         came_back = f"{event.host} came back with"
         if host.term < before.term:
-            lines = (f"{event.host} was in term {before.term} by {_at(told)}", f"{came_back} term {host.term} at {_at(event)}")
+            lines = (f"{event.host} was in term {before.term} by {_at(reported)}", f"{came_back} term {host.term} at {_at(event)}")
             reason = f"{event.host} was in term {before.term}, and in term {host.term} after a restart"
-            return self.violated("term-lost", reason, lines, told, event)
+            return self.violated("term-lost", reason, lines, reported, event)
         end, ended = len(host.chains), len(before.chains)
         if end < ended and (not end or host.chains[-1] in (before.chains[end - 1], "")):
             what = f"a log that ended at {end}" if end else "an empty log"
-            lines = (f"{event.host} had a log that ended at {ended} by {_at(told)}", f"{came_back} {what} at {_at(event)}")
+            lines = (f"{event.host} had a log that ended at {ended} by {_at(reported)}", f"{came_back} {what} at {_at(event)}")
             entries = f"entry {ended}" if end + 1 == ended else f"entries {end + 1} to {ended}"
             reason = f"{event.host} lost {entries} of its log with a restart"
-            return self.violated("log-lost", reason, lines, told, event)
+            return self.violated("log-lost", reason, lines, reported, event)
         return None

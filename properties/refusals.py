@@ -1,12 +1,11 @@
-"""Attempts that were refused, and were recorded as what they returned.
+"""Recognize rejected attempts that a recorded history marks as `ok`.
 
-A compare-and-set whose comparison failed and a lock that somebody else has did nothing, so these are failures.  A checker that looks at
-outcomes only would take them for successes.
+A compare-and-set (cas) whose comparison failed had no effect, and neither did an attempt to acquire a held lock.  They are failures, but a
+checker that looks only at outcomes would treat them as successes.
 
-What a lock returned is plain: false says that it was refused.  But what a compare-and-set returns is one of several things (`RETURNS`),
-and one result may fit more than one of them: `cas(5, 0) -> 0` says that nothing was changed, or that the register holds 0 now.  So it is
-never one value that decides, but all that compare-and-sets returned in a history.  If that leaves a doubt which matters, somebody has to
-say what it is.
+For a lock, a result of false means rejection.  A cas can follow several conventions (`RETURNS`), and one result may fit more than one:
+`cas(5, 0) -> 0` can mean "no rows changed" or "the new value is 0".  So the convention is inferred from all cas results in the history.  If
+the remaining conventions disagree about an operation, the user must choose one.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from .specification import SpecificationError
 __all__ = ["RETURNS", "doubt_about", "refused", "with_refusals"]
 
 ATTEMPTS = frozenset({"acquire", "cas", "release", "renew"})
-"""Functions that may be refused; `ok` means that they were not."""
+"""Functions that can be rejected.  For these, `ok` should mean that the attempt succeeded."""
 
 RETURNS = {
     "changed": "whether it changed anything, or how many rows: false or 0 if it was refused",
@@ -31,60 +30,63 @@ RETURNS = {
     "new": "the value after it: refused if that is not what it was to become",
     "nothing": "something else, such as a version, which does not say that it was refused",
 }
-"""What a compare-and-set may return."""
+"""The conventions for the result of a cas, each with its description for users."""
 
 
 def refused(operations: Sequence[Operation], attempts: AbstractSet[str] = ATTEMPTS, *, returns: str = "") -> Sequence[Operation]:
-    """The operations, with attempts that were refused as what they are: failures.  `returns` is one of `RETURNS`; else it is found out.
+    """Return the operations with each rejected attempt changed to `fail`.  `returns` is a key of `RETURNS`, or empty to infer it.
 
     Raises:
-        SpecificationError: what a compare-and-set returned may mean that it was refused, or not.
+        SpecificationError: the results do not show whether some cas was rejected.
     """
-    found = _refusals(operations, attempts, returns)
+    found = _rejected_ids(operations, attempts, returns)
     if not found:
         return operations
     return [replace(one, outcome=Outcome.FAIL, result=None) if one.id in found else one for one in operations]
 
 
 def with_refusals(history: History) -> tuple[History, int]:
-    """The same for the events of a history, and how many there are; where there is a doubt, only false says that a cas was refused."""
+    """Return the history with rejected attempts changed to `fail`, and their number.
+
+    If the cas convention is ambiguous, only a result of false counts as a rejection.
+    """
     if doubt_about(history.operations):
         swaps = {one.id for one in history.operations if one.function == "cas" and one.ok and _answer(one) is False}
-        found: AbstractSet[int] = swaps | _refusals(history.operations, ATTEMPTS, "nothing")
+        found: AbstractSet[int] = swaps | _rejected_ids(history.operations, ATTEMPTS, "nothing")
     else:
-        found = _refusals(history.operations, ATTEMPTS, "")
+        found = _rejected_ids(history.operations, ATTEMPTS, "")
     if not found:
         return history, 0
 
-    def told(event: Event) -> Event:
+    def mark_failed(event: Event) -> Event:
         if isinstance(event, Complete) and event.operation in found:
             return replace(event, outcome=Outcome.FAIL, result=None)
         return event
 
-    return History(map(told, history)), len(found)
+    return History(map(mark_failed, history)), len(found)
 
 
 def doubt_about(operations: Sequence[Operation]) -> str:
-    """Which compare-and-set may have been refused or not, in a sentence; empty if that is clear."""
+    """Return a sentence that names a cas whose result is ambiguous, or an empty string if there is none."""
     try:
-        _refusals(operations, ATTEMPTS, "")
+        _rejected_ids(operations, ATTEMPTS, "")
     except SpecificationError as doubt:
         return str(doubt).partition(": set the option")[0]
     return ""
 
 
-def _refusals(operations: Sequence[Operation], attempts: AbstractSet[str], returns: str) -> AbstractSet[int]:
-    """The numbers of those that were refused."""
+def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], returns: str) -> AbstractSet[int]:
+    """Return the ids of the rejected attempts."""
     found, swaps = set(), []
     for one in operations:
         if one.function not in attempts or one.result is None or not one.ok or same(one.result, one.argument):
-            continue  # what only echoes (true, false) was not refused
+            continue  # a result that echoes the argument is not a rejection, even if it contains false
         if one.function == "cas" and not (_has_key(one.argument) and same(one.result, one.argument[1])):
             swaps.append(_swap(one))
         elif one.function != "cas" and _answer(one) is False:
             found.add(one.id)
     if swaps:
-        found |= _failed(swaps, returns) if returns else _found_out(swaps, operations)
+        found |= _rejected_under(swaps, returns) if returns else _infer_rejected(swaps, operations)
     return found
 
 
@@ -93,7 +95,7 @@ def _has_key(given: Value) -> TypeGuard[tuple[Value, Value]]:
 
 
 class _Swap(NamedTuple):
-    """A compare-and-set that ended ok: what it expected, what that was to become, and what it returned."""
+    """A cas that ended `ok`, with its expected value, new value and result."""
 
     operation: Operation
     old: Value
@@ -110,13 +112,13 @@ def _swap(one: Operation) -> _Swap:
 
 
 def _answer(one: Operation) -> Value:
-    """What an operation returned, without its key."""
+    """Return an operation's result without its key."""
     result = one.result
     return result[1] if isinstance(result, tuple) and len(result) == 2 else result
 
 
-def _failed(swaps: Sequence[_Swap], returns: str) -> set[int]:
-    """Which were refused, if that is what they return."""
+def _rejected_under(swaps: Sequence[_Swap], returns: str) -> set[int]:
+    """Return the ids of the rejected swaps under the convention `returns`."""
     if returns == "nothing":
         return set()
     if returns == "changed":
@@ -124,32 +126,32 @@ def _failed(swaps: Sequence[_Swap], returns: str) -> set[int]:
     return {one.operation.id for one in swaps if not same(one.result, one.old if returns == "old" else one.new)}
 
 
-def _found_out(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[int]:
-    """Which were refused, if all that they return has one meaning, or all meanings say the same.
+def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[int]:
+    """Infer the convention, and return the ids of the rejected swaps.
 
     Raises:
-        SpecificationError: they do not.
+        SpecificationError: several conventions fit, and they disagree about some swap.
     """
     flags = all(type(one.result) is bool or same(one.result, 0) or same(one.result, 1) for one in swaps)
-    meanings = [returns for returns in ("old", "new") if not _failed(swaps, returns)]
+    conventions = [returns for returns in ("old", "new") if not _rejected_under(swaps, returns)]
     if flags:
-        meanings.insert(0, "changed")
-    if not meanings:
-        # Values that the register may have held, some of which do not fit: or versions, which only look like these.
+        conventions.insert(0, "changed")
+    if not conventions:
+        # No convention fits every result.  The results may be register values, or version numbers that look like values.
         held = [one.argument for one in operations if one.function == "write"] + [value for one in swaps for value in (one.old, one.new)]
         known = {(type(value), value) for given in held for value in (given, given[-1] if isinstance(given, tuple) and given else given)}
         if all((type(one.result), one.result) in known for one in swaps):
-            meanings = ["old", "new", "nothing"]
+            conventions = ["old", "new", "nothing"]
         elif any(same(one.result, 0) for one in swaps):
-            meanings = ["changed", "nothing"]
+            conventions = ["changed", "nothing"]
         else:
             return {one.operation.id for one in swaps if one.result is False}
-    found = [_failed(swaps, returns) for returns in meanings]
+    found = [_rejected_under(swaps, returns) for returns in conventions]
     if all(one == found[0] for one in found):
         return found[0]
     doubtful = set().union(*found) - set.intersection(*found)
     swap = next(one for one in swaps if one.operation.id in doubtful)
     what = f"{swap.operation.called()} of {swap.operation.who} may have been refused or not, as nobody says what a cas returns"
-    options = " or ".join(f"cas-returns={returns} ({RETURNS[returns].partition(':')[0]})" for returns in meanings)
+    options = " or ".join(f"cas-returns={returns} ({RETURNS[returns].partition(':')[0]})" for returns in conventions)
     raise SpecificationError(f"{what}: set the option {options}").about(swap.operation)
 

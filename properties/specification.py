@@ -1,23 +1,22 @@
-"""Sequential specifications: what an object does when its operations happen one after another.
+"""Sequential specifications, which Knossos and Porcupine call models.
 
-Linearizability (Herlihy & Wing 1990) compares a concurrent history with such a specification.  A specification here is a pure
-function: `step(state, call)` gives the next state, or a `Refusal` that says in words why this call cannot have had this result
-in this state.  States are immutable and hashable, because the search interns them and remembers every step that it has taken;
-a step is therefore computed once per pair of state and call, however often the search comes by.
+A specification defines how an object behaves when its operations run one at a time.  Linearizability (Herlihy & Wing 1990) compares a
+concurrent history with it.  `step(state, call)` is a pure function that returns the next state, or a `Refusal` (Knossos's `inconsistent`)
+that explains why the call cannot have this result in this state.  States are immutable and hashable, because the search interns them and
+computes each step only once.
 
-**Deterministic, also for the unknown.**  A call whose operation ended `info` has no known result: `step` must accept it whenever
-it *could* have happened and give the one state that follows.  Where the effect itself is unknown (the log index of an issuance
-that timed out) the state holds a placeholder that later observations fill in; no specification here needs non-determinism.
+**Unknown outcomes.**  A call that ended `info` has no known result.  `step` must accept it whenever it could have happened, and return a
+single next state.  If the effect itself is unknown, such as the log index of a write that timed out, the state can hold a placeholder that
+later observations fill in.
 
-**Failed operations** certainly did not happen, so they are dropped (as in Knossos).  A failed compare-and-set is special: the
-comparison was made, and it observed a value other than the expected one.  Porcupine's etcd model uses that; it can only be done
-where the client reports nothing but a failed comparison as `fail`, so it is a choice (see `CasRegister`).
+**Failed operations** did not take effect, so they are dropped, as in Knossos.  A failed compare-and-set can be an exception, because it
+observed a value other than the expected one.  Porcupine's etcd model uses this.  It is sound only if `fail` always means a failed
+comparison, so it is optional (see `CasRegister`).
 
-**Inherited.**  What a class says of its steps, so that a search need not try everything, holds for those that inherit from it until one
-steps otherwise: it is asked for nothing then but what it says itself (see `overridden`).
+**Hints** are optional methods that prune the search (`HINTS`).  A subclass inherits them only while it has the same behavior as its base.
+If it overrides `step`, for example, only the hints that it defines itself are used (see `overridden`).
 
-Prior art: Knossos's `model.clj`, Porcupine's `Model`; the refusals are what their users ask for most (porcupine issues 4,
-21, 37).
+Prior art: Knossos's `model.clj` and Porcupine's `Model`.  Porcupine's users often ask for explained refusals (its issues 4, 21 and 37).
 """
 
 from __future__ import annotations
@@ -49,7 +48,14 @@ State: TypeAlias = Hashable
 
 
 class Call(NamedTuple):
-    """What a specification sees of an operation: two operations with equal calls are interchangeable for it."""
+    """The part of an operation that a specification sees.  Operations with equal calls are interchangeable for the specification.
+
+    Attributes:
+        function: The operation's name, such as `read`.
+        argument: The operation's argument.
+        result: The value that it returned.  Ignore it unless `known` is true.
+        outcome: How the operation ended.
+    """
 
     function: str
     argument: Value
@@ -58,29 +64,36 @@ class Call(NamedTuple):
 
     @property
     def known(self) -> bool:
-        """False for an operation that ended `info`: it may have happened, and its result is not known."""
+        """False if the operation ended `info`.  It may or may not have taken effect, and its result is unknown."""
         return self.outcome is not INFO
 
 
 made: Callable[[tuple[str, Value, Value, Outcome]], Call] = partial(tuple.__new__, Call)
-"""A call from all that it has: without the keywords and defaults of `Call(...)`, which take half the time."""
+"""A fast `Call` constructor that takes a tuple of all four fields.  It takes half the time of `Call(...)`."""
 
 
 def call_of(operation: Operation) -> Call:
-    """The call that an operation makes."""
+    """Return the `Call` of an operation."""
     return made((operation.function, operation.argument, operation.result, operation.outcome))
 
 
 def unknown_of(operation: Operation) -> Call:
-    """The call of an operation of which nothing counts but that a specification must know it: as if nobody knew its outcome."""
+    """Return an operation's call with its outcome set to `info`.  This is used to validate only the function and the argument."""
     return Call(operation.function, operation.argument, None, Outcome.INFO)
 
 
 class Refusal:
-    """Why a call cannot happen in a state: `Refusal("the register holds {}", state)`.
+    """The result of a step that is illegal in the given state, with the reason.
 
-    The sentence is only put together when somebody reads it, because a search meets refusals by the million.  Without values it is taken
-    as it is, braces and all.
+    The message is formatted only when it is read, because a search can create millions of refusals.
+
+    Args:
+        template: The reason, with one `{}` for each value.  If there are no values, it is used literally, including any braces.
+        *values: The values to insert.
+
+    Example:
+        >>> str(Refusal("the register holds {}, not {}", 1, 2))
+        'the register holds 1, not 2'
     """
 
     __slots__ = ("_template", "_values")
@@ -97,25 +110,28 @@ class Refusal:
 
 
 class Impossible(Refusal):
-    """Why a call cannot happen in any state."""
+    """A refusal of a call that is illegal in every state."""
 
 
 class SpecificationError(HistoryError):
-    """An operation that the specification does not speak of: an unknown function, or an argument of the wrong shape.
+    """An operation does not fit the specification, or the specification itself is faulty.
 
-    `operation` is the one, where that is known.
+    Typical causes are an unknown function and an argument of the wrong shape.
+
+    Attributes:
+        operation: The offending operation, if known.
     """
 
     operation: Operation | None = None
 
     def about(self, operation: Operation | None) -> Self:
-        """The error, which is about this operation."""
+        """Set `operation` and return this error."""
         self.operation = operation
         return self
 
 
 class UnknownFunctionError(SpecificationError):
-    """An operation that the specification does not have; `functions` are those that it has."""
+    """The specification has no function of this name.  `functions` lists the ones that it has."""
 
     def __init__(self, name: str, function: str, *functions: str) -> None:
         *most, last = functions
@@ -125,14 +141,14 @@ class UnknownFunctionError(SpecificationError):
 
 
 class ArgumentError(SpecificationError):
-    """An operation whose argument is not what the specification takes, which is a `form` such as "a number"."""
+    """An argument has the wrong shape.  `form` describes the expected one, such as "a number"."""
 
     def __init__(self, name: str, function: str, form: str, argument: Value) -> None:
         super().__init__(f"{name}: the argument of {function} is {form}, not {render(argument)}")
 
 
 AROUND: AbstractSet[str] = frozenset({"initial", "partition", "evidence_of_failure"})
-"""What says where steps begin and which operations take one, and nothing of the steps."""
+"""Members that choose the initial state and the operations to check, but do not affect what a step does."""
 
 HINTS: Mapping[str, AbstractSet[str]] = {
     "may_enable": AROUND,
@@ -141,53 +157,64 @@ HINTS: Mapping[str, AbstractSet[str]] = {
     "condensed": frozenset(),
     "in_hindsight": frozenset(),
 }
-"""What a specification may say to spare a search, and what an heir may say otherwise for it to hold still."""
+"""The optional methods that speed up a search.  Each maps to the members that a subclass can override without invalidating the hint."""
 
 
 def overridden(kind: type, base: type) -> frozenset[str]:
-    """The methods by which the objects of a class do something else than those of one that it inherits from.
+    """Return the names of the methods and properties in which the subclass `kind` changes the behavior of `base`.
 
-    Hints and the name do nothing.  Data is a parameter, whatever its value, and what the base leaves open is there to be filled in.
+    Hints, `name`, data attributes and implementations of abstract methods do not count.
     """
     parameters = {one.name for one in fields(base)} if is_dataclass(base) else set()
     names = {name for one in base.__mro__ for name in vars(one) if not name.startswith("__")}
     found = set()
     for name in names - parameters - HINTS.keys() - vars(Protocol).keys() - {"name"}:
-        given, inherited = _attribute(kind, name), _attribute(base, name)
-        if given is not inherited and not getattr(inherited, "__isabstractmethod__", False) and (_does(given) or _does(inherited)):
+        given, inherited = _raw_attribute(kind, name), _raw_attribute(base, name)
+        if given is not inherited and not getattr(inherited, "__isabstractmethod__", False) and (_is_behavior(given) or _is_behavior(inherited)):
             found.add(name)
     return frozenset(found)
 
 
-def _attribute(kind: type, name: str) -> object:
-    """As it stands in the class, bound to nothing."""
+def _raw_attribute(kind: type, name: str) -> object:
+    """Look up a class attribute without invoking descriptors.  Return None if it is missing."""
     return next((vars(one)[name] for one in kind.__mro__ if name in vars(one)), None)
 
 
-def _does(attribute: object) -> bool:
+def _is_behavior(attribute: object) -> bool:
     return callable(attribute) or hasattr(attribute, "__get__")
 
 
 class Specification(Protocol):
-    """What an object does when its operations happen one after another.
+    """A sequential model of an object: its initial state and its legal steps.
 
-    Specifications of your own subclass this one (which gives them everything but `initial` and `step`), or merely have
-    the same methods.  Values compare by `==`.
+    To write your own, subclass this class and define `initial` and `step`.  The other methods are optional.  Any object with the same
+    methods also works.  Values are compared with `==`.
+
+    Example:
+        >>> class Toggle(Specification):
+        ...     initial = False
+        ...
+        ...     def step(self, state, call):
+        ...         if call.function == "flip":
+        ...             return not state
+        ...         return state if not call.known or call.result == state else Refusal("the switch is {}", state)
+        >>> Toggle().step(False, Call("read", None, True))
+        Refusal('the switch is False')
     """
 
     def __init_subclass__(cls, **options: object) -> None:
-        """Drops the hints of a class that steps otherwise than the one that gave them."""
+        """Reset the inherited hints of a subclass that changes its base's behavior, because they may no longer be true."""
         super().__init_subclass__(**options)
         for hint, others in HINTS.items():
-            given, none = _attribute(cls, hint), vars(Specification)[hint]
+            given, none = _raw_attribute(cls, hint), vars(Specification)[hint]
             if given is not none and hint not in vars(cls):
-                base = next(one for one in cls.__bases__ if _attribute(one, hint) is given)
+                base = next(one for one in cls.__bases__ if _raw_attribute(one, hint) is given)
                 if overridden(cls, base) - others:
                     setattr(cls, hint, none)
 
     @property
     def name(self) -> str:
-        """How verdicts call it, for example `Register`."""
+        """The name used in verdicts, such as `Register`.  The default is the class name."""
         return type(self).__name__
 
     @property
@@ -198,66 +225,88 @@ class Specification(Protocol):
 
     @abstractmethod
     def step(self, state: State, call: Call) -> State | Refusal:
-        """The state after `call`, or why it cannot happen here.
+        """Apply one call to a state.  This must be a pure function.
 
-        Must be a pure function.  For a call that is not `known` the result is to be ignored.  None is a state only where it was one
-        before, or `initial` is None, or the call has it as its argument: else a `return` is taken to be missing.
+        Args:
+            state: The state before the call.
+            call: The call.  Ignore its result unless `call.known` is true.
+
+        Returns:
+            The next state, or a `Refusal` if the call is illegal in `state`.  None is accepted as a state only if `state` or `initial` is
+            None, or the call passes None as an argument.  Otherwise it is reported as a missing `return`.
 
         Raises:
-            SpecificationError: the function is not one of this object's, or the argument has the wrong shape.
+            SpecificationError: the function is unknown, or the argument has the wrong shape.
         """
         ...
 
-    def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # for those who override it
-        """False if `other` cannot help `call`, which is refused in `state`, to become possible; True if in doubt.
+    def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # used by subclasses
+        """Return False if `other` cannot help to make `call` legal.  Return True if in doubt.
 
-        Precisely: no sequence of calls that all give False leads from `state` to a state in which `call` is possible.  The
-        search asks this of everything that can still come before the next read, and turns back at once where there is no
-        hope, rather than after every order of what is in flight.  It is what keeps appends searchable, whose orders all lead
-        to different states.
+        The contract: no sequence of calls that all give False leads from `state` to a state in which `call` is legal.  The search
+        backtracks at once if no operation that can still come first may enable `call`.  This keeps histories of appends tractable, where
+        every order leads to a different state.
+
+        Args:
+            state: The current state.
+            call: A call that is refused in `state`.
+            other: A call that could be linearized before `call`.
         """
         return True
 
-    def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:  # noqa: ARG002  # for those who override it
-        """A function from states to states that nothing among `calls`, all there are, can tell from them; None: no such saving.
+    def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:  # noqa: ARG002  # used by subclasses
+        """Return a function that maps each state to a representative of the states that `calls` cannot distinguish.
 
-        A value that nobody ever reads is as good as any other such value.  The search applies it to every state, so that the
-        many orders of operations whose outcome nobody looked at lead to one state and not to many.
+        For example, all register values that are never read are equivalent.  The search applies the function to every state, so that many
+        orders of unobserved operations lead to the same state.
+
+        Args:
+            calls: All calls of the history being searched.
+
+        Returns:
+            The function, or None to leave states unchanged.
         """
         return None
 
-    def condensed(self, calls: Sequence[Call]) -> Specification:  # noqa: ARG002  # for those who override it
-        """A specification with smaller states that takes the same steps on `calls`, all there are, and need not explain refusals.
+    def condensed(self, calls: Sequence[Call]) -> Specification:  # noqa: ARG002  # used by subclasses
+        """Return an equivalent specification with smaller states.  The default returns `self`.
 
-        Where states are values that grow, a search that remembers them all would need the square of their number.
+        The search remembers every state, so states that grow with the history need quadratic memory.  The result must accept the same
+        steps, but need not explain its refusals.
+
+        Args:
+            calls: All calls of the history being searched.
         """
         return self
 
-    def in_hindsight(self, operations: Sequence[Operation]) -> Specification:  # noqa: ARG002  # for those who override it
-        """A specification that admits the same linearizations of just these operations, and refuses hopeless steps earlier.
+    def in_hindsight(self, operations: Sequence[Operation]) -> Specification:  # noqa: ARG002  # used by subclasses
+        """Return a specification that uses knowledge of the whole history to refuse dead ends early.  The default returns `self`.
 
-        What later observations show to be the only order, say, need not be found out by trying all others.  It may refuse what
-        this specification accepts wherever no linearization of all `operations` goes on from there, and may treat pending calls
-        that nobody needs as if they did nothing.
+        For example, a final read may reveal the order of all writes, so the search need not try other orders.  The result must admit the
+        same linearizations of `operations`.  It may refuse any step that cannot be extended to a full linearization, and may treat unneeded
+        pending calls as no-ops.
+
+        Args:
+            operations: All operations of the history being searched.
         """
         return self
 
-    def partition(self, operation: Operation) -> Hashable:  # noqa: ARG002  # for those who override it
-        """The part of the object that this operation touches, for example its key.
+    def partition(self, operation: Operation) -> Hashable:  # noqa: ARG002  # used by subclasses
+        """Return the independent part of the object that an operation touches, such as its key.  By default there is one part.
 
-        A history is linearizable if and only if each part's history is (locality, Herlihy & Wing 1990; called
-        P-compositionality by Horn & Kroening 2015), so the search takes the parts one by one.
+        A history is linearizable if and only if each part's subhistory is, so the parts are checked separately.  Herlihy & Wing (1990) call
+        this locality, and Horn & Kroening (2015) call it P-compositionality.
         """
         return None
 
-    def evidence_of_failure(self, operation: Operation) -> bool:  # noqa: ARG002  # for those who override it
-        """True if this `fail`ed operation observed something, so that `step` should judge it; False drops it."""
+    def evidence_of_failure(self, operation: Operation) -> bool:  # noqa: ARG002  # used by subclasses
+        """Return True if this failed operation observed the state and should be passed to `step`.  By default it is dropped."""
         return False
 
-    def pure(self, call: Call) -> bool:  # noqa: ARG002  # for those who override it
-        """True if `call`, where it leaves a state unchanged, leaves every later state unchanged that it is possible in.
+    def pure(self, call: Call) -> bool:  # noqa: ARG002  # used by subclasses
+        """Return True if `call` is read-only: once it leaves a state unchanged, it also leaves unchanged every later state that allows it.
 
-        Reads are pure.  The search takes a pure call as soon as it changes nothing, with no alternative.  Writing 5 where 5
-        stands changes nothing either, but is not pure: it may be needed later to overwrite something else.
+        The search linearizes a pure call as soon as it is legal and changes nothing, and tries no alternative.  Reads are pure.  Writing 5
+        over 5 is not, because that write may be needed later to overwrite another value.
         """
         return False

@@ -1,12 +1,12 @@
-"""Verdicts: what a property says of a run, and why.
+"""Verdicts, and the interfaces of properties and their monitors.
 
-A verdict is `valid`, `invalid` with evidence that a person can follow, or `unknown` with the reason.  It is never a bare
-boolean and a checker never hangs: searches count steps, and a budget that is spent gives `unknown`.
+A verdict is `valid`, `invalid` with evidence, or `unknown` with a reason.  Searches count steps rather than time, so verdicts are
+reproducible.  A search that exhausts its budget gives `unknown`.
 
-A **property** is an immutable description ("the register is linearizable"); `start()` makes a **monitor**, the mutable half,
-which is fed the events of one run in order.  `feed` may return an `invalid` verdict as soon as no continuation can repair the
-run, so that a simulation stops at the first violating event; `finish` says the last word.  Checking a recorded history is a
-fold of the same (`verdict_of`), so online and offline agree by construction.
+A **property** is an immutable description, such as "the register is linearizable".  Its `start()` creates a mutable **monitor**, which
+receives the events of one run in order.  `feed` may return an `invalid` verdict as soon as no later event can undo the violation, which
+stops the simulation there.  `finish` returns the final verdict.  `verdict_of` feeds a recorded history to the same monitor, so online and
+offline checks agree.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ __all__ += ["kinds_of", "observations_of", "verdict_of"]
 
 
 class Status(StrEnum):
-    """The three things that a checker can say."""
+    """The result of a check: the property holds (`valid`), is violated (`invalid`), or could not be decided (`unknown`)."""
 
     VALID = "valid"
     INVALID = "invalid"
@@ -32,15 +32,19 @@ class Status(StrEnum):
 
 
 SAID = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN: "is undecided"}
-"""What a verdict says of a property."""
+"""The verb phrase that follows a property's name in the text of a verdict."""
 
 
 class Evidence(msgspec.Struct, frozen=True):
-    """Why a verdict is `invalid`.
+    """The details of an `invalid` verdict.
 
-    `kind` is a short stable word ("stale-read", "two-leaders"): shrinking accepts a smaller run only if it fails with the same
-    property and the same kind.  `lines` are for a person.  `operations` are operation ids and `events` event indices that the
-    evidence speaks of, the decisive one last; pictures highlight them.
+    Attributes:
+        kind: A short, stable name, such as `stale-read` or `two-leaders`.  The shrinker accepts a smaller run only if it fails with the
+            same property and the same kind.
+        lines: The explanation for the user.
+        operations: The ids of the operations involved, the decisive one last.  Pictures highlight them.
+        events: The indices of the events involved, the decisive one last.
+        hosts: The hosts involved.
     """
 
     kind: str
@@ -51,7 +55,16 @@ class Evidence(msgspec.Struct, frozen=True):
 
 
 class Verdict(msgspec.Struct, frozen=True):
-    """What one property says of one run: the property's name, the status, and the reason in one sentence."""
+    """The result of checking one property on one run.
+
+    A verdict has no truth value.  Compare its `status` instead.
+
+    Attributes:
+        name: The property's name.
+        status: `valid`, `invalid` or `unknown`.
+        reason: A one-sentence explanation.
+        evidence: The details of a violation, or None.
+    """
 
     name: str
     status: Status
@@ -59,13 +72,13 @@ class Verdict(msgspec.Struct, frozen=True):
     evidence: Evidence | None = None
 
     def __str__(self) -> str:
-        """As the command line tells it: a sentence, and below it the evidence."""
+        """Format the verdict as the command line prints it: one sentence, followed by the evidence lines."""
         reason = f": {self.reason.rstrip('.')}" if self.reason else ""
         lines = self.evidence.lines if self.evidence is not None else ()
         return "\n    ".join([f"{self.name} {SAID[self.status]}{reason}.", *lines])
 
     def __bool__(self) -> bool:
-        """Refused: it would be true of every verdict, and `assert verdict` would always pass.
+        """Raise an error, because otherwise `assert verdict` would pass for every verdict.
 
         Raises:
             TypeError: always.
@@ -74,7 +87,7 @@ class Verdict(msgspec.Struct, frozen=True):
 
     @property
     def signature(self) -> tuple[str, str]:
-        """What must stay the same while a failure is shrunk: the property and the kind of evidence."""
+        """The property name and evidence kind, which identify a failure during shrinking."""
         return self.name, self.evidence.kind if self.evidence else ""
 
 
@@ -104,40 +117,42 @@ class FailedVerdict(Verdict, frozen=True):
 
 
 class Monitor(Protocol):
-    """The mutable half of a property, for one run.
+    """The mutable state that checks one property during one run.
 
-    A class may say which events its `feed` looks at, as in `kinds = (Incident,)`, and which observations, as in `observations = ("role",)`.
-    It is not given others then, which saves time where there are many properties.  That counts for this very `feed`, and no more for one by
-    which an heir replaces it.
+    To save time, a monitor class can declare the event types that it needs, as in `kinds = (Incident,)`, and the observation names, as in
+    `observations = ("role",)`.  It then receives no other events.  A subclass that overrides `feed` does not inherit these declarations.
     """
 
     def feed(self, event: Event) -> Verdict | None:
-        """Take the next event; an `invalid` verdict if the run is beyond repair, else None."""
+        """Process the next event.  Return an `invalid` verdict if no later event can undo the violation, and None otherwise."""
         ...
 
     def finish(self) -> Verdict:
-        """The verdict on everything that was fed."""
+        """Return the verdict on all events fed so far."""
         ...
 
 
 def kinds_of(monitor: Monitor) -> tuple[type[Event], ...]:
-    """The events that a monitor is to be given."""
-    kinds = _said(monitor, "kinds", lambda kind: kind in EVENTS)
+    """Return the event types that a monitor should receive."""
+    kinds = _declared_filter(monitor, "kinds", lambda kind: kind in EVENTS)
     return EVENTS if kinds is None else kinds
 
 
 def observations_of(monitor: Monitor) -> frozenset[str] | None:
-    """Of what hosts observe, the names that a monitor looks at: it is given no event without any of them.  None if it looks at all."""
-    names = _said(monitor, "observations", lambda name: isinstance(name, str))
-    return frozenset(names) if names else None  # an empty tuple is one that the monitor fills
+    """Return the observation names that a monitor needs, or None for all.  It should get only `Observe` events with one of these names."""
+    names = _declared_filter(monitor, "observations", lambda name: isinstance(name, str))
+    return frozenset(names) if names else None  # an empty tuple is the monitor's own data, not a declaration
 
 
-def _said(monitor: Monitor, name: str, means_it: Callable[[object], bool]) -> tuple[Any, ...] | None:
-    """What the class that has the monitor's `feed`, or an heir of it, says under this name; None if that is about something else."""
+def _declared_filter(monitor: Monitor, name: str, is_valid: Callable[[object], bool]) -> tuple[Any, ...] | None:
+    """Return the tuple `name` from the class that defines the monitor's `feed`, or from a subclass of it.
+
+    Return None if there is no such tuple whose items all pass `is_valid`.  A user's class may use the name for something else.
+    """
     for base in type(monitor).__mro__:
-        said = vars(base).get(name)
-        if isinstance(said, tuple) and all(map(means_it, said)):
-            return said
+        declared = vars(base).get(name)
+        if isinstance(declared, tuple) and all(map(is_valid, declared)):
+            return declared
         if "feed" in vars(base):
             break
     return None
@@ -145,29 +160,37 @@ def _said(monitor: Monitor, name: str, means_it: Callable[[object], bool]) -> tu
 
 @runtime_checkable
 class Periodic(Monitor, Protocol):
-    """A monitor that looks now and then only, and is asked once more when another property ends the run."""
+    """A monitor that checks only at intervals.  It gets one more check when another property ends the run."""
 
     def so_far(self) -> Verdict | None:
-        """`invalid` if what was fed is, and nothing that may follow can repair it; else None."""
+        """Check now.  Return an `invalid` verdict if no later event can undo the violation, and None otherwise."""
         ...
 
 
 @runtime_checkable
 class Property(Protocol):
-    """What must hold of every run.  Immutable: one instance serves many runs, side by side."""
+    """A condition that must hold in every run.  Properties are immutable, so one instance can serve many runs at once."""
 
     @property
     def name(self) -> str:
-        """How reports call it, for example `Linearizable(Register)`."""
+        """The name used in reports, such as `Linearizable(Register)`."""
         ...
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a new monitor for one run."""
         ...
 
 
 def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
-    """The verdict of one property on a finished history: a fold of its monitor."""
+    """Check one property on a finished history.
+
+    Args:
+        prop: The property.
+        events: A `History`, or any events in order.
+
+    Returns:
+        The first verdict that the property's monitor returns from `feed`, or else its final verdict.
+    """
     monitor = prop.start()
     kinds, names = kinds_of(monitor), observations_of(monitor)
     for event in events if isinstance(events, History) else map(typed, events):

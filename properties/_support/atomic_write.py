@@ -1,8 +1,8 @@
-"""Files are written whole or not at all.
+"""Atomic file writes.
 
-A page or a history takes a while to write, and the disk may fill up meanwhile: so it goes into a draft beside its target, which then takes
-the target's name.  What is no regular file cannot be replaced that way without destroying it: pipes and devices, `/dev/stdout` among them,
-are written to.  Symbolic links stay, and the file that they lead to is replaced.
+The data goes to a temporary file next to the target, which is then renamed.  A full disk or an interrupt therefore leaves the old file
+intact.  Pipes and devices, such as `/dev/stdout`, are written directly, because a rename would destroy them.  For a symlink, the link stays
+and its target is replaced.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from pathlib import Path
 
 __all__ = ["write_whole"]
 
-# Names here may stand for a file that the caller has open already, and goes on writing.
+# A path in these folders may refer to a file that the caller has open and is still writing.
 DEVICES = (Path("/dev"), Path("/dev/fd"))
 
 
 def write_whole(path: str | Path, parts: Iterable[bytes]) -> None:
-    """Write a file that is either as it was or whole; makes its folder if need be.
+    """Write `parts` to `path` atomically, creating missing parent folders.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: the file cannot be written.
     """
     path = Path(path)
     if path.parent in DEVICES or (path.exists() and not path.is_file()):
@@ -30,12 +30,12 @@ def write_whole(path: str | Path, parts: Iterable[bytes]) -> None:
         return
     target = path.resolve()
     target.parent.mkdir(parents=True, exist_ok=True)
-    draft = target.with_name(f".{target.name}.{os.getpid()}.tmp")
+    temporary = target.with_name(f".{target.name}.{os.getpid()}.tmp")
     try:
-        with draft.open("wb") as file:
+        with temporary.open("wb") as file:
             file.writelines(parts)
             file.flush()
             os.fsync(file.fileno())
-        draft.replace(target)
+        temporary.replace(target)
     finally:
-        draft.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)

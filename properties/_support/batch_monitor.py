@@ -1,8 +1,8 @@
-"""The monitor of properties that judge operations as a whole: it collects them, looks now and then, and says the last word.
+"""A monitor for properties that check a whole list of operations at once.
 
-A property that has `judge(operations)` needs no more than this to be used while a simulation runs.  Where what is wrong with a
-prefix of a history stays wrong, whatever follows, the monitor may look before the end: whenever the history has grown by a
-given factor since the last look, so all looks together cost about as much as a few more at the end.
+The monitor collects operations and passes them to the property's `judge` method.  If a violation in a prefix of the history is permanent,
+the monitor can also check early, each time the history has grown by a given factor.  All early checks together cost a small multiple of the
+final one.
 """
 
 from __future__ import annotations
@@ -18,24 +18,27 @@ __all__ = ["UNFIT", "Collecting", "Judging", "advised"]
 
 
 class Judging(Protocol):
-    """A property of operations.  `functions` restricts it to some of them; None takes them all."""
+    """A property that checks a list of operations."""
 
     @property
     def functions(self) -> frozenset[str] | None:
-        """The functions that it looks at."""
+        """The function names to check, or None for all."""
         ...
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations."""
+        """Return the verdict on these operations."""
         ...
 
 
 class Collecting:
-    """A monitor for `prop`.
+    """A monitor that collects operations and checks them in batches.
 
-    It looks first after `first` completed operations, and again whenever they have grown by `growth` (None: only at the end).
-    `for_good` says of an `invalid` verdict whether nothing that may follow can repair the history; by default nothing can.  With `whole`
-    the property is given operations of other functions than its own, too.
+    Args:
+        prop: The property.
+        growth: Check again whenever the number of completed operations has grown by this factor.  None checks only at the end.
+        first: The number of completed operations at the first check.
+        for_good: Returns True if an `invalid` verdict is permanent, whatever events follow.  By default all are.
+        whole: Pass all operations to the property, not only those in its `functions`.
     """
 
     kinds = (Invoke, Complete)
@@ -52,38 +55,38 @@ class Collecting:
         self._property = prop
         self._functions = None if whole else prop.functions
         self._growth = growth
-        self._next_look = first
-        self._for_good = for_good
+        self._next_check = first
+        self._is_permanent = for_good
         self._invoked: dict[int, Invoke] = {}
         self._completed: dict[int, Complete] = {}
 
     def feed(self, event: Event) -> Verdict | None:
-        """Take the next event; `invalid` if a look finds what nothing can repair."""
+        """Collect the event and run a check if one is due.  Return the verdict if that finds a permanent violation."""
         if isinstance(event, Invoke):
             functions = self._functions
             if functions is None or event.function in functions:
                 self._invoked[event.operation] = event
         elif isinstance(event, Complete) and event.operation in self._invoked:
             self._completed[event.operation] = event
-            if self._growth is not None and len(self._completed) >= self._next_look:
-                self._next_look = int(self._next_look * self._growth)
+            if self._growth is not None and len(self._completed) >= self._next_check:
+                self._next_check = int(self._next_check * self._growth)
                 verdict = self.finish()
-                if verdict.status is Status.INVALID and self._for_good(verdict):
+                if verdict.status is Status.INVALID and self._is_permanent(verdict):
                     return verdict
         return None
 
     def so_far(self) -> Verdict | None:
-        """`invalid` if what was seen so far is, and nothing that may follow can repair it: for whoever ends a run between two looks."""
+        """Check now, because the run is ending between two checks.  Return the verdict if it is a permanent violation."""
         if self._growth is None or not self._completed:
             return None
         try:
             verdict = self.finish()
         except SpecificationError:
-            return None  # which is for the end of a run that nothing else was wrong with
-        return verdict if verdict.status is Status.INVALID and self._for_good(verdict) else None
+            return None  # do not hide the violation that ended the run.  `finish` raises this error in runs that pass.
+        return verdict if verdict.status is Status.INVALID and self._is_permanent(verdict) else None
 
     def finish(self) -> Verdict:
-        """The verdict on all operations so far; those without a completion may have happened or not."""
+        """Return the verdict on all operations so far.  Open operations count as `info`."""
         pairs = ((invoke, self._completed.get(number)) for number, invoke in self._invoked.items())
         try:
             return self._property.judge(operation_of(*pair) for pair in pairs)
@@ -92,14 +95,14 @@ class Collecting:
 
 
 UNFIT = (UnknownFunctionError, ArgumentError)
-"""What a specification raises where a run has operations that it does not know, or with other arguments."""
+"""The errors that a specification raises for an unknown function or a wrongly shaped argument."""
 
 
 def advised(prop: Judging, error: SpecificationError) -> SpecificationError:
-    """The error with what its author can do about it."""
+    """Return a new error whose message adds advice on how to fix the scenario."""
     if isinstance(error, UnknownFunctionError):
         known = ", ".join(f'"{function}"' for function in error.functions)
         leave_out = f"let the property judge only those, {type(prop).__name__}(..., functions=frozenset({{{known}}}))"
         return SpecificationError(f"{error}: {leave_out}, or give it another specification")
-    drawn = "this is made of all that `@operation(...)` draws, so draw what is not part of it in the method, with `client.random`"
-    return SpecificationError(f"{error}: {drawn}")
+    advice = "this is made of all that `@operation(...)` draws, so draw what is not part of it in the method, with `client.random`"
+    return SpecificationError(f"{error}: {advice}")

@@ -1,7 +1,7 @@
-"""When Python looks for garbage: switches of the whole process, put back as they were.
+"""Context managers that limit garbage collection for the whole process and restore it afterwards.
 
-Histories are made of values, which are immutable and so never part of a cycle; but there are millions of them, and each collection
-looks at all again.  While one is read, and while it is judged, that takes a third of the time.
+A history holds millions of immutable values.  They cannot form cycles, but each full collection scans them again.  Without these limits,
+collection takes a third of the time to read and check a history.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ __all__ = ["settled", "uncollected"]
 
 @contextmanager
 def uncollected() -> Iterator[None]:
-    """No collections, for a while in which nothing with cycles is thrown away."""
+    """Disable garbage collection inside the block.  Use it only for code that discards no reference cycles."""
     collecting = gc.isenabled()
     gc.disable()
     try:
@@ -27,8 +27,8 @@ def uncollected() -> Iterator[None]:
 
 @contextmanager
 def settled() -> Iterator[None]:
-    """No collection looks at what there is already, only at what comes."""
-    freezing = gc.get_freeze_count() == 0  # else somebody has, and thaws it when he likes
+    """Freeze existing objects inside the block, so that the garbage collector scans only new ones."""
+    freezing = gc.get_freeze_count() == 0  # if other code has frozen objects, leave the unfreezing to it
     if freezing:
         gc.freeze()
     try:

@@ -1,7 +1,7 @@
-"""Judging that takes long is told of while it goes on, and can be ended.
+"""Progress reporting and interruption for long checks.
 
-Nothing here reads a clock, since properties are asked in the middle of a run.  Whoever wants to tell somebody, or to set a limit, sets
-`watching.listener`, looks at the time himself, and ends a judgement by raising `Interrupted` in it (see
+This module reads no clock, because properties are checked in the middle of a deterministic run.  Code that wants to show progress or
+enforce a time limit sets `watching.listener` and reads the clock itself.  It ends a check by raising `Interrupted` (see
 `explore/campaign/check_timeout.py`).
 """
 
@@ -15,56 +15,56 @@ __all__ = ["Interrupted", "Judgement", "Listener", "watching"]
 
 
 class Interrupted(BaseException):
-    """Whoever set a limit to an analysis ends it: raised by its `expired`, or by a signal anywhere in it; the text says why.
+    """Raised by an `expired` callback or a signal handler to end a check.  The message gives the reason.
 
-    No `Exception`, so that a specification that catches those does not go on.  Who ends the analysis says so by `heard`: then nobody
-    needs to be interrupted again, and what was found is not lost while the search is cleared away, which may take seconds.
+    It is not an `Exception`, so a specification's `except Exception` cannot swallow it.  The code that handles it sets `heard`, which
+    prevents further interrupts.  Otherwise one could discard the result while the search's memory is freed, which can take seconds.
     """
 
     heard = False
 
 
 class Listener(Protocol):
-    """Hears of judgements, which may be parts of each other.
-
-    Raises:
-        Interrupted: from `goes_on`, to end the innermost one.
-    """
+    """A receiver of progress notifications from checks, which may be nested."""
 
     def begun(self, told: Callable[[], str]) -> None:
-        """One begins; `told` says at any time what is being judged and how far it has come."""
+        """Note that a check has started.  `told()` describes the check and its current progress."""
 
     def goes_on(self) -> None:
-        """It is not decided yet.  Called several times a second by long searches."""
+        """Note that the check is still running.  Long searches call this several times per second.
+
+        Raises:
+            Interrupted: to end the innermost check.
+        """
 
     def ended(self) -> None:
-        """The innermost one is over."""
+        """Note that the innermost check has ended."""
 
 
 class _Watching:
     def __init__(self) -> None:
         self.listener: Listener | None = None
         self.stop: Callable[[], bool] = lambda: False
-        """Whether somebody has asked to stop, so that what is being judged is to be left undecided."""
+        """Returns True once a stop was requested.  The current check should then end undecided."""
         self.stopped = False
-        """Whether something was left undecided because of that."""
+        """Whether a stop request left a check undecided."""
 
 
 watching = _Watching()
 
 
 class Judgement:
-    """While entered, something is judged, and the listener hears of it."""
+    """A context manager that reports the start and end of a check to the listener."""
 
     __slots__ = ("_listener", "_told")
 
     def __init__(self, told: Callable[[], str]) -> None:
-        self._told = told
+        self._describe = told
         self._listener = watching.listener
 
     def __enter__(self) -> Self:
         if self._listener is not None:
-            self._listener.begun(self._told)
+            self._listener.begun(self._describe)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -72,13 +72,13 @@ class Judgement:
             self._listener.ended()
 
     def asking(self, expired: Callable[[], bool] | None) -> Callable[[], bool] | None:
-        """What a search asks every few thousand steps in place of `expired`, so that the listener hears that it goes on."""
+        """Wrap a search's `expired` callback so that each call also notifies the listener."""
         listener = self._listener
         if listener is None:
             return expired
 
-        def asked() -> bool:
+        def notify_and_poll() -> bool:
             listener.goes_on()
             return expired is not None and expired()
 
-        return asked
+        return notify_and_poll

@@ -1,8 +1,7 @@
-"""Times as people are told them, in one format wherever they are: seconds to the millisecond, `0.250 s`.
+"""Format times for messages, by default as seconds with three decimals: `0.250 s`.
 
-Where less than that lies between two of them, all times that stand together are given to the microsecond or nanosecond, so that what
-began earlier looks earlier.  Recorded histories may come without times, or with counters in their place, which say nothing in seconds; then
-the places of events in the history do, `#3 .. #4`.
+Times that are shown together get six or nine decimals if that is needed to distinguish them.  A recorded history may have no times, or
+counters instead of times.  Its operations are then shown with event indices: `#3 .. #4`.
 """
 
 from __future__ import annotations
@@ -15,41 +14,41 @@ from ..history import Operation
 __all__ = ["Places", "moment", "moments", "spans", "tells", "timed"]
 
 Places: TypeAlias = Callable[[Sequence[Operation]], Sequence[str]]
-"""Where operations stand in a file, for people: `line 12`."""
+"""A function that returns each operation's location in its file, such as `line 12`."""
 
 DENSEST = 1e-6
-"""Seconds from event to event, on average, below which times are no times: nothing records a million operations a second for long."""
+"""The smallest plausible average gap between events, in seconds.  Timestamps that are denser than this are taken to be counters."""
 
 FINE = (3, 6, 9)
-"""How many digits a time may have behind the point."""
+"""The allowed numbers of decimal places."""
 
 
 def timed(operations: Iterable[Operation]) -> bool:
-    """True if the times of these operations are times."""
+    """Return True if the operations have real timestamps, rather than counters or none."""
     return any(max(one.invoked_at, one.completed_at or 0.0) > (one.completed or one.invoked) * DENSEST for one in operations)
 
 
 def moments(*pairs: tuple[float, float]) -> list[tuple[str, str]]:
-    """Pairs of times, as finely as it takes to tell all of them apart."""
+    """Format pairs of times with enough decimals to distinguish all of them."""
     different = {round(time, FINE[-1]) for pair in pairs for time in pair}
     digits = next((digits for digits in FINE if len({f"{time:.{digits}f}" for time in different}) == len(different)), FINE[-1])
     return [(f"{one:.{digits}f} s", f"{other:.{digits}f} s") for one, other in pairs]
 
 
 def tells(text: str, time: float) -> bool:
-    """True if a text gives this time."""
+    """Return True if `text` contains `time` in any of the allowed precisions."""
     return any(f"{time:.{digits}f} s" in text for digits in FINE)
 
 
 def moment(time: float) -> str:
-    """One time: `0.250 s`."""
+    """Format one time, as in `0.250 s`."""
     return moments((0.0, time))[0][1]
 
 
 def spans(operations: Sequence[Operation]) -> list[str]:
-    """When each operation was called and returned: `0.100 s .. 0.141 s`, or `#3 .. #4` where there are no times."""
+    """Format each operation's interval as `0.100 s .. 0.141 s`, or as `#3 .. #4` if there are no timestamps."""
     if not timed(operations):
         return [f"#{one.invoked} .. {'?' if one.completed is None else f'#{one.completed}'}" for one in operations]
     ends = [one.invoked_at if one.completed is None or one.completed_at is None else one.completed_at for one in operations]
-    told = moments(*zip((one.invoked_at for one in operations), ends, strict=True))
-    return [f"{begin} .. {'?' if one.completed is None else end}" for one, (begin, end) in zip(operations, told, strict=True)]
+    formatted = moments(*zip((one.invoked_at for one in operations), ends, strict=True))
+    return [f"{begin} .. {'?' if one.completed is None else end}" for one, (begin, end) in zip(operations, formatted, strict=True)]

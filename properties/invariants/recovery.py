@@ -1,8 +1,7 @@
-"""What a run owes once faults have ended: nothing acknowledged is lost, everything in flight ends, work goes on.
+"""Properties that must hold once faults have ended: durability, termination and progress.
 
-A run ends with a calm phase: an Incident of kind `calm` says that faults have ended.  These properties are `unknown` for a run
-that never became calm, because nothing was promised about it.  All are folds with constant work per event, plus the size of
-what is looked at.
+A run ends with a recovery phase, which starts at an `Incident` of kind `calm`.  These properties are `unknown` for a run that never reached
+that phase.  Each takes constant time per event, plus the size of the selected items.
 """
 
 from __future__ import annotations
@@ -20,14 +19,16 @@ __all__ = ["Durable", "Progress", "Terminal"]
 
 @dataclass(frozen=True)
 class Durable:
-    """What was acknowledged is there after recovery: `Durable(issued_documents, "audit")`.
+    """Every acknowledged item is still present after recovery, as in `Durable("issue", "audit")`.
 
-    `acknowledged` selects the items that an operation was told are safe (as a name: the argument of each ok call of that
-    function); `surviving` selects what an operation saw to be there (as a name: the tuples that the function returned).
+    The final read is the last ok operation that was invoked in the recovery phase and that `surviving` applies to.  It must contain every
+    item that was acknowledged before it was invoked.  The verdict is `unknown` if there is no such read.
 
-    Formula: after the run became calm, the last ok operation that `surviving` speaks of shows every item whose
-    acknowledgement came before it was invoked.  `unknown` if nobody looked (the selector gave None each time).  Cost: one set
-    operation per item.  The evidence's kind is `lost`.
+    Cost: one set operation per item.  The evidence's kind is `lost`.
+
+    Attributes:
+        acknowledged: A selector for the items that an operation made durable.  A function name selects the argument of each ok call.
+        surviving: A selector for the items that an operation found.  A function name selects the items of each returned tuple.
     """
 
     acknowledged: Selector | str
@@ -35,11 +36,11 @@ class Durable:
 
     @property
     def name(self) -> str:
-        """For example `Durable(issue)`."""
+        """The name used in verdicts, such as `Durable(issue)`."""
         return f"Durable({shown(self.acknowledged)})"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _DurabilityMonitor(self)
 
 
@@ -79,7 +80,7 @@ class _DurabilityMonitor:
         due = {item: by for item, by in self._promised.items() if by.completed is not None and by.completed < audit.invoked}
         lost = {item: by for item, by in due.items() if item not in survivors}
         if not lost:
-            # What was acknowledged later is not due in it.
+            # Items acknowledged after the final read began need not appear in it.
             before = f"acknowledged before the last {audit.function} began"
             if len(due) == len(self._promised):
                 reason = f"all {len(due)} acknowledged items survived" if due else "nothing was acknowledged"
@@ -95,25 +96,28 @@ class _DurabilityMonitor:
 
 @dataclass(frozen=True)
 class Terminal:
-    """Everything in flight reaches a terminal state: when the run is over, no operation is open and nothing is pending.
+    """All work reaches a terminal state: at the end of the run, no operation is open and no item is pending.
 
-    `pending` selects what an operation saw to be neither committed nor aborted (as a name: the tuples that the function
-    returned); the last ok operation after the run became calm that it speaks of must show nothing.
+    Every invocation must have a completion.  `info` counts as one, because the client gave up.  Use `pending` to check that the system also
+    resolved the work.
 
-    Formula: every invocation has a completion, and the last such answer is empty.  `info` is an end for the client, who
-    gave up; what became of the document is what `pending` is for.  Cost: constant per event.  The evidence's kind is
-    `in-flight` or `pending`.
+    Cost: constant per event.  The evidence's kind is `in-flight` or `pending`.
+
+    Attributes:
+        pending: A selector for the items that an operation found neither committed nor aborted.  A function name selects the items of each
+            returned tuple.  The last such ok operation of the recovery phase must find none.  If there is no such operation, the verdict is
+            `unknown`.
     """
 
     pending: Selector | str | None = None
 
     @property
     def name(self) -> str:
-        """`Terminal`, and what it looks at."""
+        """The name used in verdicts: `Terminal`, with the selector's name if there is one."""
         return f"Terminal({shown(self.pending)})" if self.pending is not None else "Terminal"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _TerminalMonitor(self)
 
 
@@ -164,12 +168,18 @@ class _TerminalMonitor:
 
 @dataclass(frozen=True)
 class Progress:
-    """Work goes on once faults have ended: every operation invoked after the run became calm ends ok.
+    """Every operation that is invoked after faults have ended completes with `ok`.
 
-    `functions` restricts it to some operations; None takes them all.  With `may_fail` an operation may also end `fail`, where the system is
-    right to refuse (a compare-and-set that lost).  `not_after` names kinds of fault after which nothing is demanded: where `bit-rot` has
-    damaged the only server, that must refuse to start.  Formula: liveness with a deadline, the operation's own time-out.  Cost: constant
-    per event.  The evidence's kind is `no-progress:` and the function; its hosts are those that were down meanwhile.
+    This is liveness with a deadline, which is the operation's own timeout.
+
+    Cost: constant per event.  The evidence's kind is `no-progress:` followed by the function name.  Its hosts are those that were down
+    during the operation.
+
+    Attributes:
+        functions: Check only the operations with these names.  None checks all.
+        may_fail: Also accept `fail`, for operations that a healthy system may reject, such as a compare-and-set.
+        not_after: Fault kinds that turn the check off for the rest of the run.  For example, a single server should refuse to start after
+            `bit-rot`.
     """
 
     functions: frozenset[str] | None = None
@@ -178,11 +188,11 @@ class Progress:
 
     @property
     def name(self) -> str:
-        """`Progress`."""
+        """The name used in verdicts."""
         return "Progress"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _ProgressMonitor(self)
 
 
@@ -193,17 +203,17 @@ class _ProgressMonitor:
         self._calm: int | None = None
         self._count = 0
         self._refused = 0
-        self._excuse = ""
-        self._meanwhile = Meanwhile()
+        self._exempting_fault = ""
+        self._fault_context = Meanwhile()
 
     def feed(self, event: Event) -> Verdict | None:
-        self._meanwhile.feed(event)
+        self._fault_context.feed(event)
         if isinstance(event, Incident) and event.kind == "calm":
             self._calm = event.index
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") in self._property.not_after:
-            self._excuse = str(event.detail["fault"])
+            self._exempting_fault = str(event.detail["fault"])
         operation = self._operations.feed(event)
-        if self._excuse or operation is None or not self._watched(operation.function, operation.invoked):
+        if self._exempting_fault or operation is None or not self._applies_to(operation.function, operation.invoked):
             return None
         self._count += 1
         if operation.ok or (self._property.may_fail and operation.outcome is Outcome.FAIL):
@@ -211,29 +221,29 @@ class _ProgressMonitor:
             return None
         return self._invalid(operation, event.index)
 
-    def _watched(self, function: str, invoked: int) -> bool:
+    def _applies_to(self, function: str, invoked: int) -> bool:
         functions = self._property.functions
         return self._calm is not None and invoked > self._calm and (functions is None or function in functions)
 
     def _invalid(self, operation: Operation, event: int) -> Verdict:
-        """What became of the operation, which hosts were down meanwhile, and what hosts said."""
+        """Build the verdict for an unsuccessful operation, with the outages and host reports since its invocation."""
         function, ended = operation.function, operation.completed_at
         argument = "" if operation.argument is None else render(operation.argument)
         until = "on" if ended is None else f"to {ended:.3f} s"
         line = f"{operation.process} {function}({argument}), from {operation.invoked_at:.3f} s {until}, after faults had ended"
-        lines = (line, *self._meanwhile.lines(operation.invoked))
+        lines = (line, *self._fault_context.lines(operation.invoked))
         how = "it never ended" if ended is None else "it failed" if operation.outcome is Outcome.FAIL else "its outcome is unknown"
         why = f" ({operation.error})" if operation.error else ""
         article = "an" if function[:1] in "aeiou" else "a"
         reason = f"{article} {function} that {operation.who} invoked after faults had ended did not succeed: {how}{why}"
-        evidence = Evidence(f"no-progress:{function}", lines, (operation.id,), (event,), (*self._meanwhile.down(operation.invoked),))
+        evidence = Evidence(f"no-progress:{function}", lines, (operation.id,), (event,), (*self._fault_context.down(operation.invoked),))
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
         if self._calm is None:
             return Verdict(self._property.name, Status.UNKNOWN, NEVER_CALM)
-        if self._excuse:
-            return Verdict(self._property.name, Status.VALID, excused(self._excuse))
+        if self._exempting_fault:
+            return Verdict(self._property.name, Status.VALID, excused(self._exempting_fault))
         for invoke in self._open():
             return self._invalid(operation_of(invoke, None), invoke.index)
         functions = self._property.functions
@@ -246,4 +256,4 @@ class _ProgressMonitor:
         return Verdict(self._property.name, Status.VALID, reason)
 
     def _open(self) -> Iterator[Invoke]:
-        return (invoke for invoke in self._operations.open.values() if self._watched(invoke.function, invoke.index))
+        return (invoke for invoke in self._operations.open.values() if self._applies_to(invoke.function, invoke.index))

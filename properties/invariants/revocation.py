@@ -36,7 +36,7 @@ class RevocationEnforced:
 
     @property
     def name(self) -> str:
-        """`RevocationEnforced`."""
+        """The name used in verdicts."""
         return "RevocationEnforced"
 
     def start(self) -> Monitor:

@@ -1,11 +1,9 @@
-"""Properties that most systems share: no crash, no duplicate, everybody agrees in the end.
+"""Safety properties that apply to most systems: no crashes, no duplicates, and convergence.
 
-All are folds over the events of a run with constant work per event (plus the size of what is looked at), and say `invalid` as
-soon as nothing can repair the run; what only the end can tell waits for `finish`.  What a property looks at is given by
-selectors: functions from an operation to the items in it, or the name of a function of the system, which stands for the
-obvious selector.
+Each takes constant time per event, plus the size of the selected items.  `NoCrash` and `NoDuplicates` fail at the first violating event.
+`Converges` is decided at the end of the run.
 
-Vacuous truth is said aloud: where a property had nothing to look at, the reason of the `valid` verdict says so.
+If a property holds only because it had nothing to check, the reason of its `valid` verdict states that.
 """
 
 from __future__ import annotations
@@ -25,27 +23,29 @@ __all__ = ["Converges", "NoCrash", "NoDuplicates"]
 
 @dataclass(frozen=True)
 class NoCrash:
-    """No host's program ends with an unexpected exception.
+    """No host's program ends with an unexpected exception, which the history records as an `Incident` of kind `crash`.
 
-    Formula: no Incident of kind `crash`.  `allowed` names exceptions that are part of the design ("Fenced").  Cost: one
-    comparison per event. The evidence's kind is `crash:` and the exception's class.
+    Cost: one comparison per event.  The evidence's kind is `crash:` followed by the exception's class name.
+
+    Attributes:
+        allowed: The names of exception classes that are part of the design, such as `"Fenced"`.
     """
 
     allowed: frozenset[str] = frozenset()
 
     @property
     def name(self) -> str:
-        """`NoCrash`."""
+        """The name used in verdicts."""
         return "NoCrash"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _CrashMonitor(self)
 
 
 FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
 CALLERS = 3
-"""How many callers of what crashed are told."""
+"""The number of calling frames shown for a crash."""
 
 
 def _texts(value: Value) -> tuple[Value, ...]:
@@ -85,14 +85,18 @@ class _CrashMonitor:
 
 @dataclass(frozen=True)
 class NoDuplicates:
-    """No item appears twice: no document stands in the log twice, no request was given two places.
+    """No item appears twice in an operation's result or a host's observation, as in `NoDuplicates("audit")`.
 
-    `select` is a selector or the name of a function whose results are tuples (`NoDuplicates("audit")`); the items of each
-    single operation must differ.  With `across` the items of *all* operations must differ, which suits results that name
-    something unique (a log index handed to each new document).  `observed` looks at what hosts say of themselves under that
-    key instead, tuples too.
+    Cost: one set operation per item.  The evidence's kind is `duplicate`.
 
-    Formula: no item is selected twice.  Cost: one set operation per item.  The evidence's kind is `duplicate`.
+    Attributes:
+        select: A selector, or the name of a function that returns tuples.  The items of each operation must be distinct.
+        observed: The name of a tuple-valued host observation to check instead of operations.
+        across: Require the selected items to be distinct across all operations.  Use it for results that must be unique, such as log
+            indices.
+
+    Raises:
+        ValueError: both or neither of `select` and `observed` are given.
     """
 
     select: Selector | str | None = None
@@ -105,11 +109,11 @@ class NoDuplicates:
 
     @property
     def name(self) -> str:
-        """For example `NoDuplicates(audit)`."""
+        """The name used in verdicts, such as `NoDuplicates(audit)`."""
         return f"NoDuplicates({shown(self.select) or self.observed})"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _DuplicateMonitor(self) if self.observed is None else _ObservedDuplicates(self)
 
 
@@ -129,18 +133,18 @@ class _DuplicateMonitor:
             return None
         chosen = tuple(self._select(operation) or ())
         if not self._property.across:
-            return self._within(chosen, operation.describe(), event, operation)
+            return self._check_distinct(chosen, operation.describe(), event, operation)
         for item in chosen:
             self._items += 1
             first = self._first.setdefault(item, operation)
             if first is not operation or chosen.count(item) > 1:
                 both = {one.id: one for one in (first, operation)}
                 lines = (f"{render(item)}:", *(f"    {one.describe()}" for one in both.values()))
-                where = " and ".join(map(_called, both.values()))
+                where = " and ".join(map(_name_operation, both.values()))
                 return self._invalid(item, where, Evidence("duplicate", lines, (*both,), (event.index,)))
         return None
 
-    def _within(
+    def _check_distinct(
         self, items: tuple[Value, ...], source: str, event: Event, operation: Operation | None = None
     ) -> Verdict | None:
         self._items += len(items)
@@ -154,7 +158,7 @@ class _DuplicateMonitor:
             lines.append(f"    {render(item)} stands at places {', '.join(places[:-1])} and {places[-1]} of {len(items)}")
         operations = () if operation is None else (operation.id,)
         hosts = (event.host,) if isinstance(event, Observe) else ()
-        where = source if operation is None else _called(operation)
+        where = source if operation is None else _name_operation(operation)
         return self._invalid(twice[0], where, Evidence("duplicate", tuple(lines), operations, (event.index,), hosts))
 
     def _invalid(self, item: Value, where: str, evidence: Evidence) -> Verdict:
@@ -164,7 +168,7 @@ class _DuplicateMonitor:
         if not self._items:
             return Verdict(self._property.name, Status.VALID, "nothing was selected, so nothing is a duplicate")
         reason = f"{self._items} item{'' if self._items == 1 else 's'}, no duplicate"
-        # What one answer shows another may show as well.
+        # Without `across`, different results may contain the same item.
         within = "" if self._property.across else f" in any one {'answer' if self._property.observed is None else 'observation'}"
         return Verdict(self._property.name, Status.VALID, f"{reason}{within}")
 
@@ -179,23 +183,28 @@ class _ObservedDuplicates(_DuplicateMonitor):
         items = event.values[key]
         if not isinstance(items, tuple):
             raise HistoryError(f"{event.host} observed {key}={render(items)}, whose items cannot be compared: no tuple")
-        return self._within(items, f"what {event.host} observed as {key}", event)
+        return self._check_distinct(items, f"what {event.host} observed as {key}", event)
 
 
-def _called(operation: Operation) -> str:
-    """An operation in a sentence: `c1's audit`."""
+def _name_operation(operation: Operation) -> str:
+    """Name an operation for use in a sentence, as in `c1's audit`."""
     return f"{operation.who}'s {operation.function}"
 
 
 @dataclass(frozen=True)
 class Converges:
-    """At the end of the run all live hosts say the same of themselves: `Converges("state_hash")`.
+    """At the end of the run, all live hosts report the same value, as in `Converges("state_hash")`.
 
-    Formula: for every host alive at the end that ever observed `key`, the last value observed in its present life is
-    equal.  A host that has said nothing since it was restarted disagrees with those that have.  Hosts that never observed
-    `key` are not compared, since many systems only tell of changes; the reason names those of the same kind, so let a host
-    tell its state when it begins.  `settled` turns a value into what must be equal.  Cost: one dictionary entry per host and
-    key.  The evidence's kind is `diverged`, its hosts are those in the minority.
+    The check compares the last value that each live host observed in its current incarnation.  A host that has not reported again since its
+    restart disagrees with the hosts that have.  A host that never observed `key` is not compared, because many systems report only changes.
+    The verdict's reason lists such hosts if they resemble the others.  To include a host, have it report its state at startup.  The verdict
+    is `unknown` if the run never reached its recovery phase.
+
+    Cost: one dictionary entry per host and observation name.  The evidence's kind is `diverged`, and its hosts are the minority.
+
+    Attributes:
+        key: The name of the observation to compare.
+        settled: A function that is applied to each value before the comparison.
     """
 
     key: str
@@ -203,11 +212,11 @@ class Converges:
 
     @property
     def name(self) -> str:
-        """For example `Converges(state_hash)`."""
+        """The name used in verdicts, such as `Converges(state_hash)`."""
         return f"Converges({self.key})"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a monitor for one run."""
         return _ConvergenceMonitor(self)
 
 
@@ -221,7 +230,7 @@ class _ConvergenceMonitor:
         self._dead: set[str] = set()
         self._last: dict[str, Observe | None] = {}
         self._keys: dict[str, set[str]] = {}
-        """What each host has observed."""
+        """The observation names that each host has used."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Observe):
@@ -253,11 +262,11 @@ class _ConvergenceMonitor:
             reason = f"{len(live)} live hosts agree on {key}" if len(live) > 1 else f"nothing to compare: {few}"
             if len(live) > 1 and not any(live.values()):
                 reason = f"nothing to compare: {', '.join(live)} have not said {key} since they were restarted"
-            silent = self._silent(live)
+            silent = self._silent_peers(live)
             never = f"; {', '.join(silent)} never said it" if silent else ""
             return Verdict(name, Status.VALID, f"{reason}{never}")
         counts = Counter(values.values())
-        # The first of the most frequent values, in the order in which hosts first spoke.
+        # A tie goes to the value of the host that reported first.
         majority = max(counts, key=counts.__getitem__)
         minority = tuple(host for host, value in values.items() if value != majority)
         lines = []
@@ -274,10 +283,10 @@ class _ConvergenceMonitor:
         sides = " against ".join(", ".join(hosts) for hosts in sorted(parties.values(), key=len))
         return Verdict(name, Status.INVALID, f"live hosts disagree on {key}: {sides}", evidence)
 
-    def _silent(self, speakers: Iterable[str]) -> tuple[str, ...]:
-        """Live hosts that never observed the key, and nothing else that not every speaker observes."""
-        told = [self._keys[host] for host in speakers]
-        shared = set.intersection(*told) if told else set()
+    def _silent_peers(self, reporters: Iterable[str]) -> tuple[str, ...]:
+        """Return the live hosts that never observed the key, but look like peers: all their observation names are common to `reporters`."""
+        names = [self._keys[host] for host in reporters]
+        shared = set.intersection(*names) if names else set()
         return tuple(host for host, keys in self._keys.items() if host not in self._last and host not in self._dead and keys <= shared)
 
     def _value(self, last: Observe | None) -> Value:

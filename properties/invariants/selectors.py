@@ -1,4 +1,4 @@
-"""Selectors: which items an operation speaks of; and what properties that pair operations share."""
+"""Selectors, which extract items from an operation, and other helpers that the invariants share."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from ..history import Complete, Event, HistoryError, Invoke, Operation, Value, o
 __all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "excused", "listed", "results_of", "shown"]
 
 Selector: TypeAlias = "Callable[[Operation], Iterable[Value] | None]"
-"""The items that an operation speaks of; None if it speaks of none at all, which is not the same as showing an empty tuple."""
+"""A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
 
 SHOWN = 8
-"""How many items, hosts or operations are listed before `and 12 more`."""
+"""The number of items, hosts or operations that a message lists before it ends with `and N more`."""
 
 NEVER_CALM = "the run never became calm, so nothing can be said about what follows"
 
 
 def excused(fault: Value) -> str:
-    """What a property says that stopped looking when this kind of fault struck: not that all was well."""
+    """Return the verdict's reason for a property that stopped checking when this kind of fault was injected."""
     return f"nothing is demanded after {fault}"
 
 
 class Pairing:
-    """Pairs invocations with completions as they come."""
+    """A tracker that pairs invocations with their completions as events arrive."""
 
     def __init__(self) -> None:
         self.open: dict[int, Invoke] = {}
 
     def feed(self, event: Event) -> Operation | None:
-        """The operation that this event completes, if it does."""
+        """Process an event.  Return the operation that it completes, or None."""
         if isinstance(event, Invoke):
             self.open[event.operation] = event
         elif isinstance(event, Complete) and event.operation in self.open:
@@ -39,17 +39,16 @@ class Pairing:
 
 
 def listed(items: Iterable[Value]) -> str:
-    """Items in words: the first few, and how many more there are."""
+    """Format the first few items, followed by the number of remaining ones."""
     rest = [*items]
     more = f" and {len(rest) - SHOWN} more" if len(rest) > SHOWN else ""
     return ", ".join(render(item) for item in rest[:SHOWN]) + more
 
 
 def results_of(function: str) -> Selector:
-    """Items of the tuples that `function` returned.
+    """Return a selector for the items in the result of each ok call of `function`.
 
-    Raises:
-        HistoryError: from the selector: it returned something else.
+    The selector raises `HistoryError` if such a result is neither a tuple nor a frozenset.
     """
 
     def select(operation: Operation) -> Iterable[Value] | None:
@@ -64,12 +63,12 @@ def results_of(function: str) -> Selector:
 
 
 def arguments_of(function: str) -> Selector:
-    """The argument of every acknowledged call of `function`, as one item."""
+    """Return a selector that yields the argument of each ok call of `function` as a single item."""
     return lambda operation: (operation.argument,) if operation.function == function and operation.ok else None
 
 
 def shown(selector: Selector | str | None) -> str:
-    """A selector as it stands in the name of a property."""
+    """Return a selector's name for use in the name of a property."""
     if selector is None or isinstance(selector, str):
         return selector or ""
     return getattr(selector, "__name__", type(selector).__name__)

@@ -10,28 +10,31 @@ from ..specification import ArgumentError, Call, Refusal, Specification, Specifi
 __all__ = ["CHANGES", "SIGNS", "Counter"]
 
 SIGNS = {"add": 1, "inc": 1, "incr": 1, "increment": 1, "dec": -1, "decr": -1, "decrement": -1}
-"""Functions that change a counter, and in which direction."""
+"""The functions that add to a counter, each with the sign of its amount."""
 
 CHANGES = frozenset({"cas", "reset", "set", "write", *(name for one in SIGNS for name in (f"{one}-and-get", f"get-and-{one}"))})
-"""Other functions that change one, which people leave out at their own risk."""
+"""Other functions that change a counter.  Filtering them out of a history can make the verdict wrong."""
 
 
 @dataclass(frozen=True)
 class Counter(Specification):
-    """A counter: `add(n)`, `inc()` and `dec()` (or `incr` and `decr`, `increment` and `decrement`), by one unless told, and `read() -> n`.
+    """A counter: `add(n)`, `inc()`, `dec()` and `read() -> n`.
 
-    It begins at `initial_value`, 0 unless told, of which a read may return nil.
+    `inc` and `dec` take an optional amount, 1 by default.  They can also be spelled `incr`, `decr`, `increment` and `decrement`.
+
+    Attributes:
+        initial_value: The starting value.  A read of this value may also return None.
     """
 
     initial_value: int = 0
 
     @property
     def initial(self) -> State:
-        """The number before anything is added."""
+        """The counter's starting value."""
         return self.initial_value
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """Add, or read the sum."""
+        """Apply an addition, or check a read against the current value."""
         if call.function == "read":
             if not call.known or state == call.result or (call.result is None and state == self.initial_value):
                 return state
@@ -42,10 +45,10 @@ class Counter(Specification):
         return state + self.amount(call.function, call.argument)
 
     def amount(self, function: str, argument: Value) -> int | float:
-        """How much this call adds.
+        """Return the signed amount that a call adds to the counter.
 
         Raises:
-            SpecificationError: there is no such function, or the argument is no number.
+            SpecificationError: the function is unknown, or the argument is not a number.
         """
         sign = SIGNS.get(function)
         if sign is None:
@@ -57,7 +60,7 @@ class Counter(Specification):
         return sign * argument
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """A read of more than there is waits for something to be added, a read of less for something to be taken away."""
+        """Return True if `other` moves the counter towards the value that the read `call` returned."""
         if call.function != "read" or not isinstance(call.result, int | float) or not isinstance(state, int | float):
             return True
         if other.function == "read":
@@ -66,5 +69,5 @@ class Counter(Specification):
         return amount > 0 if call.result > state else amount < 0
 
     def pure(self, call: Call) -> bool:
-        """Reads are."""
+        """Return True for reads."""
         return call.function == "read"

@@ -1,11 +1,13 @@
-"""Many objects of one kind in one history, as Jepsen's `independent` records them: every value is a pair of key and value.
+"""Histories of many independent objects of one type, as Jepsen's `independent` records them.
+
+Every argument and result is a (key, value) pair::
 
     :invoke :write [7 1]      :ok :write [7 1]      :invoke :read [7 nil]      :ok :read [7 1]
 
-By locality (Herlihy & Wing 1990) each key's operations are judged by themselves.  `keyed` recognises such histories: to a single object,
-a read that is invoked with a pair makes no sense, and its answers would be called wrong.
+By locality (Herlihy & Wing 1990), each key is checked separately.  Such histories must be detected, because a single-object model would
+reject their reads.
 
-Jepsen gives an operation that names no key to every object.  Here it is an error, as somebody forgot its key.
+Jepsen passes an operation without a key to every object.  Killpoint reports it as an error, because the key was probably forgotten.
 """
 
 from __future__ import annotations
@@ -20,65 +22,68 @@ from ..specification import Call, Refusal, Specification, SpecificationError, St
 
 __all__ = ["Independent", "keyed", "operations_by_key"]
 
-TELLING = frozenset({"read", "generate"})
-"""Functions that never return nothing."""
+RESULT_REQUIRED = frozenset({"read", "generate"})
+"""Functions whose ok completion must have a result."""
 
 
 @dataclass(frozen=True)
 class Independent(Specification):
-    """One object per key, each as `each` says: arguments are (key, argument), results (key, result) or whatever echoes nothing."""
+    """One independent object per key, each modeled by `each`.
+
+    Arguments are (key, argument) pairs.  A result that is a pair is read as (key, result).  Other results are passed on unchanged.
+    """
 
     each: Specification
 
     @property
     def name(self) -> str:
-        """For example `Register by key`."""
+        """The name used in verdicts, such as `Register by key`."""
         return f"{self.each.name} by key"
 
     @property
     def initial(self) -> State:
-        """Of every object."""
+        """The initial state of each object."""
         return self.each.initial
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """What the object of that key does."""
+        """Strip the key from the call and apply it to that key's object."""
         return self.each.step(state, self._call(call))
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """As for one object: the search asks of calls of one key only."""
+        """Delegate to `each`.  The search only compares calls that have the same key."""
         return self.each.may_enable(state, self._call(call), self._call(other))
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:
-        """As for one object."""
+        """Delegate to `each`, with the keys stripped."""
         return self.each.reducer([self._call(call) for call in calls])
 
     def condensed(self, calls: Sequence[Call]) -> Specification:
-        """As for one object."""
+        """Delegate to `each`, with the keys stripped."""
         return Independent(self.each.condensed([self._call(call) for call in calls]))
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
-        """As for one object."""
+        """Delegate to `each`, with the keys stripped."""
         return Independent(self.each.in_hindsight([self.inner(operation) for operation in operations]))
 
     def partition(self, operation: Operation) -> Hashable:
-        """The key, and the part of its object."""
+        """Return the operation's key together with its partition within that key's object."""
         return self._pair(operation.argument, operation.function)[0], self.each.partition(self.inner(operation))
 
     def evidence_of_failure(self, operation: Operation) -> bool:
-        """As for one object."""
+        """Delegate to `each`, with the key stripped."""
         return self.each.evidence_of_failure(self.inner(operation))
 
     def pure(self, call: Call) -> bool:
-        """As for one object."""
+        """Delegate to `each`, with the key stripped."""
         return self.each.pure(self._call(call))
 
     def inner(self, operation: Operation) -> Operation:
-        """The operation as its object sees it."""
+        """Return the operation with the key stripped from its argument and result."""
         _key, argument = self._pair(operation.argument, operation.function)
         return _inner(operation, argument)
 
     def _call(self, call: Call) -> Call:
-        return call._replace(argument=self._pair(call.argument, call.function)[1], result=_answer(call.result))
+        return call._replace(argument=self._pair(call.argument, call.function)[1], result=_unkeyed_result(call.result))
 
     def _pair(self, value: Value, function: str) -> tuple[Value, Value]:
         if not _is_pair(value):
@@ -87,25 +92,25 @@ class Independent(Specification):
 
 
 def keyed(operations: Sequence[Operation], asking: AbstractSet[str], initial: State = None) -> bool:
-    """True if these are operations on many objects, which say on which.
+    """Return True if the operations use (key, value) pairs to address independent objects.
 
-    `asking` are the functions that one object has no argument for.  If one of these is invoked with (key, nil), there are many objects, and
-    all others are invoked with (key, argument), and what asks returns (key, answer).  A transaction names its key before its
-    micro-operations.  Where nobody asks, compare-and-sets may show it (see `_compared`); every object begins as `initial`.
+    `asking` holds the functions that take no argument on a single object, such as `read`.  If one of them is invoked with (key, None), the
+    history is keyed.  A keyed transaction has its key before its micro-operations.  Without such a call, the compare-and-sets decide (see
+    `_cas_is_keyed`), assuming that each object starts as `initial`.
 
     Raises:
-        SpecificationError: some operations name a key and others none, or another one in their answer; or compare-and-sets may mean either.
+        SpecificationError: only some operations have a key, a result has the wrong key, or the compare-and-sets fit both readings.
     """
     first = next((one for one in operations if one.argument is not None and one.function in asking and _asks_a_key(one)), None)
     if first is None:
-        return _compared(operations, initial)
+        return _cas_is_keyed(operations, initial)
     for one in operations:
-        if fault := _fault(one, asking):
-            said = f"operation {one.id} of process {one.process}, {one.called()}, {fault}"
+        if problem := _key_problem(one, asking):
+            subject = f"operation {one.id} of process {one.process}, {one.called()}, {problem}"
             if one is first:
-                raise SpecificationError(f"{said}: it must return (key, answer)").about(one)
+                raise SpecificationError(f"{subject}: it must return (key, answer)").about(one)
             others = f"operation {first.id}, {first.called()}, is about one of many objects"
-            raise SpecificationError(f"{said}, and {others}: all must say which, (key, value)").about(one)
+            raise SpecificationError(f"{subject}, and {others}: all must say which, (key, value)").about(one)
     return True
 
 
@@ -119,25 +124,25 @@ def _asks_a_key(operation: Operation) -> bool:
     return inner is None
 
 
-def _fault(operation: Operation, asking: AbstractSet[str]) -> str:
-    """What is wrong with an operation on one of many objects."""
+def _key_problem(operation: Operation, asking: AbstractSet[str]) -> str:
+    """Describe how an operation breaks the (key, value) convention.  Return an empty string if it does not."""
     argument, result = operation.argument, operation.result
     if not _is_pair(argument) or (operation.function == "txn" and _is_micro(argument[0])):
         return "names no key"
-    if not operation.ok or (result is None and operation.function not in TELLING):
+    if not operation.ok or (result is None and operation.function not in RESULT_REQUIRED):
         return ""
     if _is_pair(result):
         return "" if result[0] == argument[0] else "names another key in its answer"
     return "names no key in its answer" if operation.function in asking else ""
 
 
-def _compared(operations: Sequence[Operation], initial: State) -> bool:
-    """True if compare-and-sets are of many registers, (key, (expected, new)), and not of one that holds pairs, (expected, new).
+def _cas_is_keyed(operations: Sequence[Operation], initial: State) -> bool:
+    """Return True if cas arguments mean (key, (expected, new)), and False if they mean (expected, new) on one register of pairs.
 
-    What tells them apart is whether what was expected can ever have been there, in one register or in that of the key.
+    The reading is chosen by whether every expected value was written, or is the initial value, under that reading.
 
     Raises:
-        SpecificationError: it can in both.
+        SpecificationError: both readings fit.
     """
     single = {initial}
     each: set[Value] = set()
@@ -166,9 +171,9 @@ def _compared(operations: Sequence[Operation], initial: State) -> bool:
     in_one = all(expected in single for expected, _new in pairs)
     by_key = all(key is not None and (old == initial or (key, old) in each) for key, (old, _new) in pairs)
     if pairs and in_one and by_key:
-        said = f"operation {replaced[0].id} of process {replaced[0].process}, {replaced[0].called()}"
+        subject = f"operation {replaced[0].id} of process {replaced[0].process}, {replaced[0].called()}"
         why = "may be of one register that holds pairs, or of one of many, (key, (expected, new)), and no read says which"
-        raise SpecificationError(f"{said}, {why}: call the keys something that no value is").about(replaced[0])
+        raise SpecificationError(f"{subject}, {why}: call the keys something that no value is").about(replaced[0])
     return by_key if in_one != by_key else not plain
 
 
@@ -177,10 +182,10 @@ def _is_micro(key: Value) -> bool:
 
 
 def operations_by_key(name: str, operations: Iterable[Operation]) -> dict[Value, list[Operation]]:
-    """For each key its operations, as its object sees them.
+    """Group operations by key, and strip the key from each.  `name` is the checker's name for error messages.
 
     Raises:
-        SpecificationError: an argument is no pair; `name` is whose.
+        SpecificationError: an argument is not a pair.
     """
     found: dict[Value, list[Operation]] = {}
     for operation in operations:
@@ -197,9 +202,9 @@ def operations_by_key(name: str, operations: Iterable[Operation]) -> dict[Value,
 
 
 def _inner(one: Operation, argument: Value) -> Operation:
-    """As an object sees it.  `msgspec.structs.replace` would take three times as long."""
+    """Copy an operation with a new argument and an unkeyed result.  `msgspec.structs.replace` would take three times as long."""
     return Operation(
-        one.id, one.process, one.function, argument, one.outcome, _answer(one.result), one.error,
+        one.id, one.process, one.function, argument, one.outcome, _unkeyed_result(one.result), one.error,
         one.invoked, one.completed, one.invoked_at, one.completed_at,
     )  # fmt: skip
 
@@ -208,5 +213,5 @@ def _is_pair(value: Value) -> TypeGuard[tuple[Value, Value]]:
     return isinstance(value, tuple) and len(value) == 2
 
 
-def _answer(result: Value) -> Value:
+def _unkeyed_result(result: Value) -> Value:
     return result[1] if _is_pair(result) else result

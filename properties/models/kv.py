@@ -18,25 +18,28 @@ ASKED_BY_KEY = frozenset({"delete", "get"})
 
 @dataclass(frozen=True)
 class KeyValue(Specification):
-    """A map from keys to values: `get(key) -> value`, `put((key, value))`, `append((key, text))`, `delete(key)`; one part per key.
+    """A key-value store: `get(key) -> value`, `put((key, value))`, `append((key, text))` and `delete(key)`.
 
-    A missing key reads as `missing`: the empty string unless told, so that appending to it is concatenation, as in MIT 6.824's
-    key-value service and Porcupine's model of it.  A `get` of a missing key may also return nil.  A `delete` that returned false changed
-    nothing, as there was nothing or it was refused.  States are whole values; a search has smaller ones (`Prefixes`).
+    Each key is checked separately.  A `delete` that returned false is a no-op.  A state is the whole value of one key, but the search uses
+    a more compact form (`Prefixes`).
+
+    Attributes:
+        missing: The value of an absent key.  A `get` of such a key may also return None.  The default is the empty string, so that `append`
+            works on new keys, as in MIT 6.824's key-value service and Porcupine's model of it.
     """
 
     missing: Value = ""
 
     @property
     def initial(self) -> State:
-        """The value of a key before anything is put."""
+        """The value of a key before its first write."""
         return self.missing
 
     def partition(self, operation: Operation) -> Hashable:
-        """The key.
+        """Return the operation's key.
 
         Raises:
-            SpecificationError: the argument has no key.
+            SpecificationError: the function is unknown, or the argument has no key.
         """
         if operation.function in ASKED_BY_KEY:
             return operation.argument
@@ -44,10 +47,10 @@ class KeyValue(Specification):
         if operation.function in ("append", "put") and isinstance(argument, tuple) and len(argument) == 2:
             key: Value = argument[0]
             return key
-        return self._key(call_of(operation))  # which says what is wrong
+        return self._key(call_of(operation))  # raises the appropriate error
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """What happens to the value of one key."""
+        """Apply a call to the value of one key."""
         if call.function == "get":
             if not call.known or state == call.result or (call.result is None and state == self.missing):
                 return state
@@ -64,7 +67,8 @@ class KeyValue(Specification):
         raise SpecificationError(f"{self.name}: append joins strings, not {render(state)} and {render(value)}")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """A get waits for what is missing at the end of its value, or for a put that begins the value anew."""
+        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it.
+        """
         awaited = self.missing if call.result is None else call.result
         if call.function != "get" or other.function == "get" or not isinstance(awaited, str) or not isinstance(state, str):
             return call.function != "get" or other.function != "get"
@@ -78,11 +82,11 @@ class KeyValue(Specification):
         return awaited.startswith(state) and awaited.find(value, len(state)) >= 0
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that no get returned, and that no append can complete to one, are one: only a put leads away from them."""
+        """Merge all strings that are not a prefix of any get's result.  No append can make such a string readable."""
         gets = [call for call in calls if call.function == "get" and call.known]
         values = {self.missing if call.result is None else call.result for call in gets} | {call.result for call in gets}
         texts = sorted(value for value in values if isinstance(value, str))
-        # A text that no value begins with, nor any text that begins with it.
+        # Pick a placeholder that is not a prefix of any result, and so stays unreadable after appends.
         beginnings = {text[:1] for text in texts}
         unread = next(chr(code) for code in range(0xE000, 0xF900) if chr(code) not in beginnings)
 
@@ -95,11 +99,11 @@ class KeyValue(Specification):
         return reduce
 
     def condensed(self, calls: Sequence[Call]) -> Specification:
-        """Places in the values that gets returned; what derives from this says itself what its states are."""
+        """Return a model whose states are positions in the results of gets.  Subclasses keep their own states."""
         return Prefixes(self, calls) if type(self) is KeyValue else self
 
     def pure(self, call: Call) -> bool:
-        """Gets are."""
+        """Return True for gets."""
         return call.function == "get"
 
     def _key(self, call: Call) -> Value:
@@ -114,15 +118,18 @@ class KeyValue(Specification):
 
 @dataclass(frozen=True)
 class Mutex(Specification):
-    """A lock: `acquire()` and `release()`, free at first.  It does not ask who holds it, so anyone may release (as Knossos's)."""
+    """A lock without an owner: `acquire()` and `release()`.
+
+    The lock starts free.  Any process may release it, as in Knossos's `mutex`.
+    """
 
     @property
     def initial(self) -> State:
-        """False: free."""
+        """False, meaning that the lock is free."""
         return False
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """Acquiring needs a free lock, releasing a held one; where nobody knows the outcome, it may have had no effect."""
+        """Acquire a free lock or release a held one.  A call with an unknown outcome is always legal, because it may have had no effect."""
         if call.function not in ("acquire", "release"):
             raise UnknownFunctionError(self.name, call.function, "acquire", "release")
         acquire = call.function == "acquire"
@@ -131,5 +138,5 @@ class Mutex(Specification):
         return Refusal("the lock is held already") if acquire else Refusal("the lock is free, so there is nothing to release")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """Who acquires waits for a release, and the other way round."""
+        """Return True if one call is an acquire and the other a release."""
         return other.function != call.function

@@ -1,27 +1,26 @@
-"""A replicated issuance log as a sequential specification.
+"""A sequential specification of a replicated log of issued documents.
 
-Documents are issued under request ids, so that a client may retry: the same request issued twice is one document, at one place
-in the log.  The functions, with argument and result:
+Each document is issued under a request id, so that a client can retry.  The same request issued twice is one document at one log index.
 
 =========  ======================  ==========================================================================
-issue      (request id, digest)    the log index at which the document stands
-revoke     request id              the log index of the revocation; None if there is no such document
-lookup     request id              the document's log index; None if it has not been issued
-revoked    request id              True or False; None if it has not been issued
-audit      nothing                 all request ids in the order of the log (revoked ones stay: a log forgets nothing)
+function   argument                result
+=========  ======================  ==========================================================================
+issue      (request id, digest)    The document's log index.
+revoke     request id              The revocation's log index, or None if there is no such document.
+lookup     request id              The document's log index, or None if it has not been issued.
+revoked    request id              True or False, or None if the document has not been issued.
+audit      none                    All request ids in log order, including the revoked ones.
 =========  ======================  ==========================================================================
 
-Indices rise strictly in the order in which issues and revocations take effect, but may have gaps, because the log also holds
-entries that are nobody's document (a new leader's no-op).  An issue that timed out may stand at an index nobody has seen; the
-state then holds a placeholder, which the first observation fills in, provided that it fits between its neighbours.
+Indices increase strictly in the order in which issues and revocations take effect.  They may have gaps, because the log also holds other
+entries, such as a new leader's no-op.  An issue that timed out has an unknown index.  The state then holds a placeholder, which the first
+observation fills in if the index fits between its neighbors.
 
-The log is one object: rising indices tie all requests together, so there is no partition.  A state is a log's beginning, and states that
-follow each other share their entries: a step costs the same however long the log is, except for an audit, and where an observation fills
-in a placeholder.
+The increasing indices relate all requests, so the history cannot be partitioned.  Successive states share their entries.  The cost of a
+step therefore does not depend on the log's length, except for an audit or a filled placeholder.
 
-Issuances whose outcome nobody knows could be anywhere in the log, in any order, and ten of them have millions of orders.  But each
-audit shows the log's beginning, and indices rise, so **in hindsight** there is one order only of all documents that anybody has seen,
-and those that nobody has seen need not be there at all.
+Issues with unknown outcomes can be in any order, and ten of them have 3.6 million orders.  But audits and indices usually determine the
+order of all observed documents, and unobserved ones can be left out.  `in_hindsight` uses this to prune the search.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ __all__ = ["Entry", "IssuanceLedger"]
 
 
 class Entry(NamedTuple):
-    """One entry of the log: a document or a revocation; `index` is None while nobody has seen it."""
+    """A log entry for a document or a revocation.  `index` is None until an operation observes it."""
 
     kind: str
     request: Value
@@ -46,7 +45,7 @@ class Entry(NamedTuple):
 
 
 class _Entries:
-    """Entries that several states share.  They are only ever added."""
+    """An append-only list of entries that several states share."""
 
     __slots__ = ("hashes", "issued", "listed", "places")
 
@@ -54,9 +53,9 @@ class _Entries:
         self.listed: list[Entry] = []
         self.places: dict[tuple[str, Value], int] = {}
         self.hashes: list[int] = [0]
-        """Of the first n entries, for every n."""
+        """`hashes[n]` is the hash of the first n entries."""
         self.issued: list[int] = [0]
-        """How many of the first n entries are documents, for every n."""
+        """`issued[n]` is the number of documents among the first n entries."""
         for entry in entries:
             self.add(entry)
 
@@ -68,7 +67,7 @@ class _Entries:
 
 
 class _Log(Sequence[Entry]):
-    """A state: the first `length` of some entries.  No two entries of a log have the same kind and request."""
+    """A ledger state: the first `length` items of a shared entry list.  No two entries have the same kind and request."""
 
     __slots__ = ("_entries", "_length")
 
@@ -79,7 +78,7 @@ class _Log(Sequence[Entry]):
     def __len__(self) -> int:
         return self._length
 
-    def __getitem__(self, place):  # type: ignore[no-untyped-def]  # as in a tuple
+    def __getitem__(self, place):  # type: ignore[no-untyped-def]  # takes an index or a slice
         return self._entries.listed[: self._length][place] if isinstance(place, slice) else self._entries.listed[range(self._length)[place]]
 
     def __iter__(self) -> Iterator[Entry]:
@@ -98,22 +97,22 @@ class _Log(Sequence[Entry]):
 
     @property
     def issued(self) -> int:
-        """How many documents it has."""
+        """The number of documents in the log."""
         return self._entries.issued[self._length]
 
     def find(self, kind: str, request: Value) -> int | None:
-        """Where the entry stands, if there is one."""
+        """Return the position of the entry with this kind and request, or None."""
         place = self._entries.places.get((kind, request))
         return place if place is not None and place < self._length else None
 
     def followed_by(self, entry: Entry) -> _Log:
-        """The log with one more entry."""
+        """Return a new log with `entry` appended."""
         entries = self._entries if len(self._entries.listed) == self._length else _Entries(self)
         entries.add(entry)
         return _Log(entries, self._length + 1)
 
     def with_index(self, place: int, index: int) -> _Log:
-        """The log, knowing where an entry stands."""
+        """Return a copy of the log in which the entry at `place` has this log index."""
         listed = list(self)
         listed[place] = listed[place]._replace(index=index)
         return _Log(_Entries(listed), self._length)
@@ -121,7 +120,11 @@ class _Log(Sequence[Entry]):
 
 @dataclass(frozen=True)
 class IssuanceLedger(Specification):
-    """A log of issued documents: no document twice, indices rise, what was issued stays."""
+    """A log of issued documents: `issue`, `revoke`, `lookup`, `revoked` and `audit`.
+
+    No document appears twice, log indices increase, and an issued document is never lost.  The module's docstring lists the arguments and
+    results.
+    """
 
     @property
     def initial(self) -> State:
@@ -129,15 +132,15 @@ class IssuanceLedger(Specification):
         return _Log(_Entries(()), 0)
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """See the table in this module's docstring."""
+        """Apply a call to the log.  The module's docstring lists the functions."""
         log = _log(state)
         if call.function == "issue":
             request = _request(call)
             assert isinstance(call.argument, tuple)
-            return _place(log, "issue", request, call.argument[1], call)
+            return _append_entry(log, "issue", request, call.argument[1], call)
         if call.function == "revoke":
             if log.find("issue", call.argument) is not None:
-                return _place(log, "revoke", call.argument, None, call)
+                return _append_entry(log, "revoke", call.argument, None, call)
             if not call.known or call.result is None:
                 return state
             return Refusal("there is no document {} to revoke", call.argument)
@@ -146,34 +149,34 @@ class IssuanceLedger(Specification):
         raise UnknownFunctionError(self.name, call.function, "issue", "revoke", "lookup", "revoked", "audit")
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
-        """With the one order that observations leave to documents."""
-        seen = _seen(operations)
+        """Return a ledger that accepts documents only in the observed order, or `self` if the history does not determine that order."""
+        seen = _observed_order(operations)
         return self if seen is None else _Hindsight(*seen)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """The log only grows: an audit waits for documents that it shows, everything else for calls about its own request."""
+        """Return True if `other` issues a document that the audit `call` lists, or issues or revokes the request of any other `call`."""
         if other.function not in ("issue", "revoke"):
-            # Observations change nothing but placeholders, which makes nothing possible that was not.
+            # An observation only fills in a placeholder, which never enables another call.
             return False
         if call.function == "audit":
             return other.function == "issue" and isinstance(call.result, tuple) and _request(other) in call.result
         return _request(other) == _request(call)
 
     def pure(self, call: Call) -> bool:
-        """Observations: they fill in a placeholder at most once."""
+        """Return True for observations.  Each fills in a placeholder at most once."""
         return call.function in ("lookup", "revoked", "audit")
 
 
 @dataclass(frozen=True)
 class _Hindsight(IssuanceLedger):
-    """The ledger of one history: `order` are the documents that anybody has seen, `index` where they stand as far as it is known."""
+    """A ledger specialized to one history.  `order` lists the observed documents in log order, and `index` holds their known indices."""
 
     order: tuple[Value, ...] = ()
     index: Mapping[Value, int] = field(default_factory=dict)
     pure = IssuanceLedger.pure
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """As the ledger, but documents take their places in order, each at its index, and what nobody has seen does nothing."""
+        """Step like the ledger, but accept new documents only in `order`, and ignore the issues of unobserved documents."""
         log = _log(state)
         if call.function != "issue" or not isinstance(call.argument, tuple) or len(call.argument) != 2:
             return super().step(state, call)
@@ -185,20 +188,21 @@ class _Hindsight(IssuanceLedger):
             if following != request:
                 return Refusal("{} comes before {} in the log", following, request)
             if request in self.index:
-                state = _place(log, "issue", *call.argument, call._replace(result=self.index[request], outcome=Outcome.OK))
+                state = _append_entry(log, "issue", *call.argument, call._replace(result=self.index[request], outcome=Outcome.OK))
                 if isinstance(state, Refusal):
                     return state
         return super().step(state, call)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """A document also waits for those before it."""
+        """Also let any issue enable any other, because a document must follow its predecessors in `order`."""
         return super().may_enable(state, call, other) or call.function == other.function == "issue"
 
 
-def _seen(operations: Sequence[Operation]) -> tuple[tuple[Value, ...], dict[Value, int]] | None:
-    """The documents that completed operations speak of, in the order of the log, and their indices as far as they are known.
+def _observed_order(operations: Sequence[Operation]) -> tuple[tuple[Value, ...], dict[Value, int]] | None:
+    """Return the observed documents in log order, and their known indices.
 
-    None where they leave more than one order.  Where they contradict each other any will do: nothing explains them all.
+    Return None if the observations allow several orders.  If they contradict each other, any order will do, because no linearization
+    exists.
     """
     longest: tuple[Value, ...] = ()
     index: dict[Value, int] = {}
@@ -222,7 +226,7 @@ def _seen(operations: Sequence[Operation]) -> tuple[tuple[Value, ...], dict[Valu
 
 
 def _request(call: Call) -> Value:
-    """The document that a call speaks of.
+    """Return the request id of a call.
 
     Raises:
         SpecificationError: the argument of an issue has the wrong shape.
@@ -235,7 +239,7 @@ def _request(call: Call) -> Value:
 
 
 def _log(state: State) -> _Log:
-    """The state, also where it is given as a tuple of entries."""
+    """Convert a state, which may be a plain tuple of entries, to a `_Log`."""
     if isinstance(state, _Log):
         return state
     assert isinstance(state, tuple)
@@ -250,43 +254,44 @@ def _observe(log: _Log, call: Call) -> State | Refusal:
     if position is None:
         return log if call.result is None else Refusal("document {} has not been issued", call.argument)
     if call.function == "lookup":
-        return _stands_at(log, position, call.result)
+        return _confirm_index(log, position, call.result)
     revoked = log.find("revoke", call.argument) is not None
     if call.result is revoked:
         return log
     return Refusal("document {} is revoked" if revoked else "document {} is not revoked", call.argument)
 
 
-def _place(log: _Log, kind: str, request: Value, digest: Value, call: Call) -> State | Refusal:
-    """The log after this entry was put at its end, or was found where it already stands."""
+def _append_entry(log: _Log, kind: str, request: Value, digest: Value, call: Call) -> State | Refusal:
+    """Append an entry to the log.  If the entry is already there, check the call against it."""
     position = log.find(kind, request)
     if position is None:
         if not call.known:
             return log.followed_by(Entry(kind, request, digest, None))
-        refusal = _misplaced(log, len(log), request, call.result)
-        return refusal or log.followed_by(Entry(kind, request, digest, call.result))  # type: ignore[arg-type]  # an index, or refused
+        refusal = _check_index_fits(log, len(log), request, call.result)
+        # `_check_index_fits` checked the type
+        return refusal or log.followed_by(Entry(kind, request, digest, call.result))  # type: ignore[arg-type]
     if log[position].digest != digest:
         if not call.known:
             return log
         return Refusal("request {} stands for another document, {}", request, log[position].digest)
-    return _stands_at(log, position, call.result) if call.known else log
+    return _confirm_index(log, position, call.result) if call.known else log
 
 
-def _stands_at(log: _Log, position: int, index: Value) -> State | Refusal:
-    """The log, knowing that the entry at `position` has this index."""
+def _confirm_index(log: _Log, position: int, index: Value) -> State | Refusal:
+    """Check that the entry at `position` has this index, and fill the index in if it was unknown."""
     entry = log[position]
     if entry.index is not None:
         return log if entry.index == index else Refusal("{} stands at index {}, not {}", entry.request, entry.index, index)
-    return _misplaced(log, position, entry.request, index) or log.with_index(position, index)  # type: ignore[arg-type]  # as above
+    return _check_index_fits(log, position, entry.request, index) or log.with_index(position, index)  # type: ignore[arg-type]  # as above
 
 
-def _misplaced(log: _Log, position: int, request: Value, index: Value) -> Refusal | None:
-    """Why a request's entry cannot stand at this position of the log with this index; None if it can."""
+def _check_index_fits(log: _Log, position: int, request: Value, index: Value) -> Refusal | None:
+    """Return a refusal if `index` does not fit between the known indices around `position`, and None otherwise."""
     if not isinstance(index, int):
         return Refusal("{} is in the log, so it has an index", request)
     below = next((place for place in range(position - 1, -1, -1) if log[place].index is not None), None)
     above = next((place for place in range(position + 1, len(log)) if log[place].index is not None), None)
-    # Entries between two known ones, whose indices nobody has seen, need room as well.
+    # Leave room for the entries in between, whose indices are unknown.
     if below is not None and index < (log[below].index or 0) + position - below:
         return Refusal("index {} of {} is not above index {} of {}", index, request, log[below].index, log[below].request)
     if above is not None and index > (log[above].index or 0) - (above - position):

@@ -1,14 +1,12 @@
-"""Locks that know who holds them, as sequential specifications: owned, re-entrant, and with fencing tokens.
+"""Sequential specifications of locks with an owner: plain, reentrant and fenced.
 
-What a specification sees of an operation is function, argument and result, not the process; so the argument of `acquire` and of
-`release` is the client that calls.  Recorded histories say it in three ways: as the argument, as `:client` in a map, or not at all,
-where a process is a client (`owned_by_process` writes it in; `killpoint check` does that).
+A specification does not see an operation's process, so `acquire` and `release` take the client as their argument.  A recorded history can
+give the client as the argument, as `:client` in a map, or not at all.  In the last case, `killpoint check` fills in the process name.
 
-A client whose operation ended `info` may hold the lock for ever.  `acquire` that failed or found the lock held is `fail`, and did not
-happen.
+A client whose operation ended `info` may hold the lock forever.  An `acquire` that found the lock held must be recorded as `fail`.
 
-There is no lease here: that it ends by itself after a while is a statement about clocks, and a history that is judged by the order of
-its events has none.  `properties/workloads/leases.py` judges leases, by times; fencing tokens that rise are in `FencedMutex` too.
+Leases expire by the clock, and linearizability considers only the order of events.  `properties/workloads/leases.py` checks leases by their
+times.
 """
 
 from __future__ import annotations
@@ -29,15 +27,18 @@ NOBODY = None
 
 @dataclass(frozen=True)
 class OwnedMutex(Specification):
-    """A lock: `acquire(client)` and `release(client)`, free at first; only the client that holds it may release it."""
+    """A lock that only its holder may release: `acquire(client)` and `release(client)`.
+
+    The lock starts free.  The state is the holder, or None.
+    """
 
     @property
     def initial(self) -> State:
-        """Nobody holds it."""
+        """None, meaning that the lock is free."""
         return NOBODY
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """Acquiring needs a free lock, releasing one that is one's own; where nobody knows, it may have had no effect."""
+        """Acquire a free lock, or release the caller's own.  Any other call is refused, or is a no-op if its outcome is unknown."""
         client = _client(self, call)
         if call.function == "acquire":
             if state is NOBODY or not call.known:
@@ -45,10 +46,11 @@ class OwnedMutex(Specification):
             return Refusal("{} holds the lock", state)
         if state == client or not call.known:
             return NOBODY if state == client else state
-        return _not_ones_own(state, client)
+        return _refuse_release(state, client)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Who acquires waits for whoever holds it; who releases waits to hold it."""
+        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases.
+        """
         if call.function == "acquire":
             return other.function == "release" and _client(self, other) == state
         return other.function == "acquire" and _client(self, other) == _client(self, call)
@@ -56,28 +58,31 @@ class OwnedMutex(Specification):
 
 @dataclass(frozen=True)
 class ReentrantMutex(Specification):
-    """A lock that its holder may acquire again: `acquire(client)` and `release(client)`, free after as many releases.
+    """A lock that its holder may acquire repeatedly: `acquire(client)` and `release(client)`.
 
-    With `limit`, at most that many times (Jepsen's test of Hazelcast has 2).
+    The lock is free again after as many releases as acquires.
+
+    Attributes:
+        limit: The highest hold count, or None for no limit.  Jepsen's Hazelcast test uses 2.
     """
 
     limit: int | None = None
 
     def __post_init__(self) -> None:
-        """Refuses a limit of nothing.
+        """Validate `limit`.
 
         Raises:
-            SpecificationError: it is less than one.
+            SpecificationError: `limit` is less than 1.
         """
-        _refuse_nothing(self, self.limit)
+        _validate_limit(self, self.limit)
 
     @property
     def initial(self) -> State:
-        """Nobody holds it: the holder, and how often."""
+        """The free lock, as (holder, hold count)."""
         return NOBODY, 0
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """As a lock, but counting."""
+        """Apply an acquire or a release, and update the hold count."""
         assert isinstance(state, tuple)
         holder, times = state
         client = _client(self, call)
@@ -91,10 +96,11 @@ class ReentrantMutex(Specification):
             return Refusal("{} holds the lock", holder)
         if holder == client:
             return (client, times - 1) if times > 1 else (NOBODY, 0)
-        return _not_ones_own(holder, client) if call.known else state
+        return _refuse_release(holder, client) if call.known else state
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Who acquires waits for the holder to release it; who releases waits to hold it."""
+        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases.
+        """
         assert isinstance(state, tuple)
         if call.function == "acquire":
             return other.function == "release" and _client(self, other) == state[0]
@@ -103,36 +109,39 @@ class ReentrantMutex(Specification):
 
 @dataclass(frozen=True)
 class FencedMutex(Specification):
-    """A lock that gives out fencing tokens: `acquire(client) -> token`, greater than every token before, and `release(client)`.
+    """A lock with increasing fencing tokens: `acquire(client) -> token` and `release(client)`.
 
-    A token is a number, or (`client`, `token`) as a map with `:fence`; an `acquire` that returned anything else says nothing of it.  Its
-    holder may acquire it up to `limit` times, with the same token.
+    Each new holder gets a token greater than all earlier ones.  The result is a number, or a map with a `:fence` field.  Any other result
+    leaves the token unknown.
+
+    Attributes:
+        limit: How many times the holder may hold the lock at once.  Each repeated acquire returns the same token.
     """
 
     limit: int = 1
 
     def __post_init__(self) -> None:
-        """Refuses a limit of nothing.
+        """Validate `limit`.
 
         Raises:
-            SpecificationError: it is less than one.
+            SpecificationError: `limit` is less than 1.
         """
-        _refuse_nothing(self, self.limit)
+        _validate_limit(self, self.limit)
 
     @property
     def initial(self) -> State:
-        """Nobody holds it, and no token was seen: the holder, how often, whether its token is known, and the last token."""
+        """The free lock, as (holder, hold count, whether the holder's token is known, last token)."""
         return NOBODY, 0, False, None
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """As a lock, and tokens must rise."""
+        """Apply an acquire or a release, and check that tokens increase."""
         assert isinstance(state, tuple)
         holder, times, known, last = state
         client, token = _client(self, call), _token(call)
         if call.function == "release":
             if holder == client:
                 return (client, times - 1, known, last) if times > 1 else (NOBODY, 0, False, last)
-            return _not_ones_own(holder, client) if call.known else state
+            return _refuse_release(holder, client) if call.known else state
         if holder is not NOBODY and (holder != client or times == self.limit):
             return Refusal("{} holds the lock", holder) if call.known else state
         if token is not None and known and token != last:
@@ -142,7 +151,7 @@ class FencedMutex(Specification):
         return client, times + 1, known or token is not None, last if token is None else token
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Who acquires waits for the holder to release it, in vain with a token that is too small; who releases waits to hold it."""
+        """Apply the rule of `ReentrantMutex.may_enable`, except that nothing enables an acquire whose token is already too low."""
         assert isinstance(state, tuple)
         holder, _times, known, last = state
         if call.function == "acquire":
@@ -154,14 +163,15 @@ class FencedMutex(Specification):
 
 
 def owned_by_process(operations: Sequence[Operation], among: Sequence[Operation] = (), *, keyed: bool = False) -> list[Operation]:
-    """Operations that name no client, with their process as the client, under its first name; `keyed` if arguments are (key, client).
+    """Fill in each missing client argument with the operation's process, using the name that the process had first.
 
-    `among` is the whole history, if these are a part of it.  Answers may name a client that the calls did not (see `_answering`).
+    `among` is the whole history if `operations` is only a part.  `keyed` means that arguments are (key, client) pairs.  If results name the
+    clients, those names are used instead (see `_clients_from_results`).
     """
     clients = clients_of(among or operations)
-    answering = _answering(among or operations, keyed=keyed)
-    if answering:
-        names = [answering.get(one.process, clients.get(one.process, one.process)) for one in operations]
+    result_clients = _clients_from_results(among or operations, keyed=keyed)
+    if result_clients:
+        names = [result_clients.get(one.process, clients.get(one.process, one.process)) for one in operations]
         arguments = [(one.argument[0], name) if keyed else name for one, name in zip(operations, names, strict=True)]  # type: ignore[index]  # pairs
         return [msgspec.structs.replace(one, argument=given) for one, given in zip(operations, arguments, strict=True)]
     found = []
@@ -176,10 +186,11 @@ def owned_by_process(operations: Sequence[Operation], among: Sequence[Operation]
     return found
 
 
-def _answering(operations: Sequence[Operation], *, keyed: bool) -> dict[str, Value]:
-    """The client of each process, if answers name it and calls do not, as in Jepsen's test of Hazelcast.
+def _clients_from_results(operations: Sequence[Operation], *, keyed: bool) -> dict[str, Value]:
+    """Map each process to its client, for histories that name the client only in results, as Jepsen's Hazelcast test does.
 
-    Whose process crashed there goes on as another, which is as many numbers later as there are threads, and may be the first to tell.
+    After a crash, Jepsen continues process p as p + the number of threads.  A process with no result of its own gets its successor's
+    client.
     """
     found: dict[str, Value] = {}
     for one in operations:
@@ -213,18 +224,18 @@ def _token(call: Call) -> int | float | None:
 
 
 def _field(value: Value, name: str) -> Value:
-    """What a map, read as a tuple of pairs, has under this name; the value itself if it is none or has no such field."""
+    """Return the field `name` of a map stored as a tuple of pairs.  Return `value` itself if it is not a map or lacks the field."""
     if isinstance(value, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
         return next((pair[1] for pair in value if pair[0] == name), value)
     return value
 
 
-def _refuse_nothing(specification: Specification, limit: int | None) -> None:
+def _validate_limit(specification: Specification, limit: int | None) -> None:
     if limit is not None and limit < 1:
         raise SpecificationError(f"{specification.name}: a lock that nobody may acquire, with a limit of {limit}, is none")
 
 
-def _not_ones_own(holder: Value, client: Value) -> Refusal:
+def _refuse_release(holder: Value, client: Value) -> Refusal:
     if holder is NOBODY:
         return Refusal("the lock is free, so there is nothing to release")
     return Refusal("{} holds the lock, so it is not for {} to release", holder, client)

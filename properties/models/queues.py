@@ -1,13 +1,13 @@
-"""Queues, priority queues and stacks as sequential specifications.
+"""Sequential specifications of FIFO queues, priority queues and stacks.
 
-All three hold values that are put in and taken out again; they differ only in which one is next.  Taking from an empty container
-returns nil, so nil cannot be put in.  Where nobody knows how a taking ended it took what was next, if there was anything.
+The three differ only in which value is removed next.  Removing from an empty container returns None, so None cannot be inserted.  A removal
+with an unknown outcome removes the next value, if there is one.
 
-States are whole containers (a tuple, the next value to be taken first for queues, last for stacks), so that a step of the search
-costs as many steps as there are values inside.  Histories in which all values are different need no search: see `monitors`.
+A state is a tuple of the whole contents, so a step takes time linear in the container's size.  Histories with unique values usually need no
+search (see `linearizability/specialized`).
 
-Under Jepsen's names, `:enqueue`, `:dequeue`, `:push`, `:pop`, `:insert` and `:poll`.  Its `:drain` is no operation of a queue, but
-many dequeues at moments that nobody wrote down.
+The function names are Jepsen's: `:enqueue`, `:dequeue`, `:push`, `:pop`, `:insert` and `:poll`.  Jepsen's `:drain` is not an atomic
+operation, but a series of dequeues at unrecorded times.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ from ..specification import Call, Refusal, Specification, SpecificationError, St
 __all__ = ["Container", "FifoQueue", "PriorityQueue", "Stack"]
 
 UNTAKEN = object()
-"""Stands for every value that nobody was given."""
+"""A placeholder for any value that no removal returned."""
 
 
 @dataclass(frozen=True)
 class Container(Specification):
-    """What queues and stacks have in common: functions that put a value in, and functions that take the next one out."""
+    """Base class of queues and stacks.  `puts` names the functions that insert a value, and `takes` those that remove the next one."""
 
     puts: ClassVar[tuple[str, ...]] = ()
     takes: ClassVar[tuple[str, ...]] = ()
 
     @property
     def initial(self) -> State:
-        """Empty."""
+        """The empty container."""
         return ()
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """Put a value in, or take out the one that is next."""
+        """Insert a value, or remove the next one and check it against the call's result."""
         assert isinstance(state, tuple)
         if call.function in self.puts:
             if call.argument is None:
@@ -60,31 +60,31 @@ class Container(Specification):
 
     @abstractmethod
     def put(self, state: tuple[Value, ...], value: Value) -> tuple[Value, ...]:
-        """With one value more."""
+        """Return the state with `value` inserted."""
         ...
 
     @abstractmethod
     def next(self, state: tuple[Value, ...]) -> Value:
-        """The value that would be taken from this container, which is not empty."""
+        """Return the value that would be removed next.  `state` must not be empty."""
         ...
 
     @abstractmethod
     def rest(self, state: tuple[Value, ...]) -> tuple[Value, ...]:
-        """Without that value."""
+        """Return the state without its next value."""
         ...
 
     def pure(self, call: Call) -> bool:
-        """Finding it empty is."""
+        """Return True for a removal that found the container empty."""
         return call.function in self.takes and call.known and call.result is None
 
 
-class _Waiting(Container):
-    """A container in which no other value that is put in brings one nearer to being next."""
+class _OrderedContainer(Container):
+    """A container in which inserting one value never moves another value closer to being removed."""
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Who takes a value waits for it to be put in; if it is there, for whoever takes the one that is next now.
+        """Return True if `other` inserts the absent value that `call` removes, or else removes the value that is currently next.
 
-        For that one is in the way until it is taken: nothing that is put in takes it out.
+        The next value blocks all others until it is removed.
         """
         assert isinstance(state, tuple)
         if call.function not in self.takes:
@@ -94,11 +94,11 @@ class _Waiting(Container):
         return other.function in self.takes and bool(state) and (not other.known or other.result == self.next(state))
 
 
-class _Blurred(_Waiting):
-    """A container whose order does not come from its values, so that those that nobody was given are all one."""
+class _InsertionOrderedContainer(_OrderedContainer):
+    """A container whose order does not depend on its values, so values that are never removed are interchangeable."""
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that nobody was given are one."""
+        """Replace every value that no removal returned with one placeholder."""
         taken = {call.result for call in calls if call.function in self.takes and call.known}
 
         def reduce(state: State) -> State:
@@ -109,56 +109,59 @@ class _Blurred(_Waiting):
 
 
 @dataclass(frozen=True)
-class FifoQueue(_Blurred):
-    """A queue: `enqueue(value)`, and `dequeue()`, which returns the value that has been in it longest, nil if it is empty."""
+class FifoQueue(_InsertionOrderedContainer):
+    """A first-in, first-out queue: `enqueue(value)` and `dequeue() -> value`, which is nil if the queue is empty."""
 
     puts: ClassVar[tuple[str, ...]] = ("enqueue",)
     takes: ClassVar[tuple[str, ...]] = ("dequeue",)
 
     def put(self, state: tuple[Value, ...], value: Value) -> tuple[Value, ...]:
-        """At the end."""
+        """Return the queue with `value` at the back."""
         return (*state, value)
 
     def next(self, state: tuple[Value, ...]) -> Value:
-        """The first."""
+        """Return the value at the front."""
         return state[0]
 
     def rest(self, state: tuple[Value, ...]) -> tuple[Value, ...]:
-        """All but the first."""
+        """Return the queue without its front value."""
         return state[1:]
 
 
 @dataclass(frozen=True)
-class Stack(_Blurred):
-    """A stack: `push(value)`, and `pop()`, which returns the value that was pushed last, nil if it is empty."""
+class Stack(_InsertionOrderedContainer):
+    """A last-in, first-out stack: `push(value)` and `pop() -> value`, which is nil if the stack is empty."""
 
     puts: ClassVar[tuple[str, ...]] = ("push",)
     takes: ClassVar[tuple[str, ...]] = ("pop",)
 
     def put(self, state: tuple[Value, ...], value: Value) -> tuple[Value, ...]:
-        """On top."""
+        """Return the stack with `value` on top."""
         return (*state, value)
 
     def next(self, state: tuple[Value, ...]) -> Value:
-        """The top."""
+        """Return the top value."""
         return state[-1]
 
     def rest(self, state: tuple[Value, ...]) -> tuple[Value, ...]:
-        """All below the top."""
+        """Return the stack without its top value."""
         return state[:-1]
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """As for queues, and one more of a value that is inside comes to lie on top."""
+        """Apply the rule for queues.  Pushing another copy of the popped value also enables the pop."""
         again = other.function in self.puts and call.result is not None and other.argument == call.result
         return again or super().may_enable(state, call, other)
 
 
 @dataclass(frozen=True)
-class PriorityQueue(_Waiting):
-    """A priority queue: `insert(value)` or `enqueue`, and `poll()` or `dequeue`, which returns the least value, nil if it is empty.
+class PriorityQueue(_OrderedContainer):
+    """A priority queue: `insert(value)` or `enqueue`, and `poll()` or `dequeue`, which returns the least value, or nil if empty.
 
-    The least value has the highest priority, as in Java's PriorityQueue and in heapq; with `greatest_first` the greatest has.
-    Values compare with one another: numbers, texts, or (priority, item) pairs, which compare by item where priorities are equal.
+    The least value has the highest priority, as in Java's `PriorityQueue` and in `heapq`.  Values must be comparable: numbers, strings or
+    (priority, item) pairs.  Pairs with equal priority are ordered by item.
+
+    Attributes:
+        greatest_first: Remove the greatest value first instead.
     """
 
     greatest_first: bool = False
@@ -166,8 +169,8 @@ class PriorityQueue(_Waiting):
     takes: ClassVar[tuple[str, ...]] = ("poll", "dequeue")
 
     def put(self, state: tuple[Value, ...], value: Value) -> tuple[Value, ...]:
-        """Where it belongs; states are in rising order."""
-        values: list[Any] = [*state]  # whatever compares
+        """Return the state with `value` inserted in ascending order."""
+        values: list[Any] = [*state]  # any comparable type
         try:
             insort(values, value)
         except TypeError:
@@ -177,9 +180,9 @@ class PriorityQueue(_Waiting):
         return tuple(values)
 
     def next(self, state: tuple[Value, ...]) -> Value:
-        """The least, or the greatest."""
+        """Return the least value, or the greatest if `greatest_first` is set."""
         return state[-1] if self.greatest_first else state[0]
 
     def rest(self, state: tuple[Value, ...]) -> tuple[Value, ...]:
-        """All but that one."""
+        """Return the state without its highest-priority value."""
         return state[:-1] if self.greatest_first else state[1:]

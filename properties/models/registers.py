@@ -1,7 +1,7 @@
-"""Registers as sequential specifications: one value, with or without compare-and-set, and several values in one transaction.
+"""Sequential specifications of registers: read/write, compare-and-set, and several registers with transactions.
 
-`MultiRegister` begins with *unknown* values, unless told: nobody writes down what a recorded store held before the recording began, so
-the first transaction that reads a key says what it was.  That learning is the only way in which a read changes a state.
+`MultiRegister` starts with unknown values by default, because a recording rarely includes the store's earlier contents.  The first read of
+a key fixes its value.  This is the only case in which a read changes a register's state.
 """
 
 from __future__ import annotations
@@ -18,15 +18,25 @@ from ..specification import ArgumentError, Call, Refusal, Specification, Specifi
 __all__ = ["CasRegister", "MultiRegister", "Register"]
 
 UNREAD = object()
-"""Stands for every value that nobody read."""
+"""A placeholder for any value that no read returned."""
 
 UNKNOWN: Any = ...
-"""Stands for a value that nobody told."""
+"""A placeholder for an initial value that was not specified."""
 
 
 @dataclass(frozen=True)
 class Register(Specification):
-    """One register: `write(value)` and `read() -> value`.  It begins as `initial_value`, nil unless told."""
+    """A read/write register: `write(value)` and `read() -> value`.
+
+    Attributes:
+        initial_value: The value before the first write.
+
+    Example:
+        >>> Register().step(None, Call("write", 5))
+        5
+        >>> Register().step(5, Call("read", None, 7))
+        Refusal('the register holds 5, not 7')
+    """
 
     initial_value: Value = None
 
@@ -36,8 +46,8 @@ class Register(Specification):
         return self.initial_value
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """A write replaces the value; a read returns it."""
-        function, argument, result, outcome = call  # at once, which takes a fraction of the time of asking for each
+        """Apply a write, or check a read against the current value."""
+        function, argument, result, outcome = call  # unpacking is much faster than four attribute lookups
         if function == "write":
             return argument
         if function == "read":
@@ -45,30 +55,30 @@ class Register(Specification):
         raise UnknownFunctionError(self.name, function, "read", "write")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """A read waits for a write of its value."""
+        """Return False if `call` is a read and `other` does not write the value that it returned."""
         return call.function != "read" or (other.function == "write" and other.argument == call.result)
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that nobody read are one."""
+        """Replace every value that no read returned with one placeholder."""
         return _unread_values({call.result for call in calls if call.function == "read" and call.known})
 
     def pure(self, call: Call) -> bool:
-        """Reads are."""
+        """Return True for reads."""
         return call.function == "read"
 
 
 @dataclass(frozen=True)
 class CasRegister(Specification):
-    """A register with `write(value)`, `read() -> value` and `cas((expected, new))`, which ends `ok` if it replaced the value.
+    """A compare-and-set register: `write(value)`, `read() -> value` and `cas((expected, new))`, which is `ok` if it replaced the value.
 
-    `failed_cas_observes` says what a `fail`ed cas means.  True: the comparison was made and failed, so at that moment the value
-    was not the expected one (Porcupine's reading of the etcd logs).  False: it did not happen, for whatever reason (Knossos's
-    reading).  False never calls a good history bad, so it is what `fail` promises in general.  True finds strictly more, and is
-    right where nothing but a failed comparison ends `fail`; a failed cas that carries an error says something else ("not
-    leader", "connection refused") and is dropped in both cases.
-
-    `cas_returns` is for recorded histories, in which a cas that was refused may have ended `ok`: what it returns, one of `RETURNS` (see
-    `refusals`), if its results leave a doubt.
+    Attributes:
+        initial_value: The value before the first write.
+        failed_cas_observes: What a failed cas means.  If False, it is dropped, as in Knossos.  This never rejects a correct history.  If
+            True, the register did not hold the expected value at that moment, as in Porcupine's etcd model.  This finds more violations,
+            but is sound only if `fail` always means a failed comparison.  A failed cas with an error, such as "not leader", is dropped in
+            both cases.
+        cas_returns: The meaning of a cas result, for recorded histories in which a rejected cas also ends `ok`: `changed`, `old`, `new` or
+            `nothing`.  By default it is inferred from the results.
     """
 
     initial_value: Value = None
@@ -76,10 +86,10 @@ class CasRegister(Specification):
     cas_returns: str = ""
 
     def __post_init__(self) -> None:
-        """Refuses what a cas cannot return.
+        """Validate `cas_returns`.
 
         Raises:
-            SpecificationError: `cas_returns` is none of those.
+            SpecificationError: `cas_returns` is not a known convention.
         """
         if self.cas_returns and self.cas_returns not in RETURNS:
             raise SpecificationError(f"a cas returns one of {', '.join(RETURNS)}, and not {render(self.cas_returns)}")
@@ -90,7 +100,7 @@ class CasRegister(Specification):
         return self.initial_value
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """As `Register`, and a cas replaces the expected value only."""
+        """Apply a read, a write or a cas.  A cas replaces the value only if it equals the expected one."""
         function, argument, result, outcome = call
         if function == "read":
             return _read(state, result, outcome)
@@ -106,7 +116,7 @@ class CasRegister(Specification):
         return Refusal("the register holds {}, and it expects {}", state, expected) if outcome is OK else state
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """A read waits for its value, and a cas for the value it expects."""
+        """Return False if `call` is an ok read or cas, and `other` cannot write the value that `call` needs."""
         if call.outcome is not Outcome.OK or call.function == "write":
             return True
         awaited = call.result if call.function == "read" else _second_last(call.argument)
@@ -115,16 +125,16 @@ class CasRegister(Specification):
         return other.function == "write" and other.argument == awaited
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that nobody read and no cas expected are one."""
+        """Replace every value that no read returned and no cas expected with one placeholder."""
         seen = {call.result for call in calls if call.function == "read" and call.known}
         return _unread_values(seen | {_second_last(call.argument) for call in calls if call.function == "cas"})
 
     def evidence_of_failure(self, operation: Operation) -> bool:
-        """A cas that failed without an error, if the specification was told so."""
+        """Return True for a cas that failed without an error, if `failed_cas_observes` is set."""
         return self.failed_cas_observes and operation.function == "cas" and operation.error is None
 
     def pure(self, call: Call) -> bool:
-        """Reads, and compare-and-sets that failed."""
+        """Return True for reads and failed compare-and-sets."""
         return call.function == "read" or call.outcome is Outcome.FAIL
 
 
@@ -148,11 +158,14 @@ def _read(state: State, result: Value, outcome: Outcome) -> State | Refusal:
 
 @dataclass(frozen=True)
 class MultiRegister(Specification):
-    """Several registers, read and written in atomic transactions (as Knossos's `multi-register`).
+    """Several registers that are read and written in atomic transactions, like Knossos's `multi-register`.
 
-    The argument of `txn` is a tuple of (`read` | `write`, key, value), or `r` | `w` for short; its result is the same tuple
-    with the values that were read.  Functions called `read` and `write` take the same tuples.  `initial_values` are
-    (key, value) pairs; every other key begins as `initial_value`, which is unknown until the first read, unless it is told.
+    The argument of `txn` is a tuple of micro-operations, `("read", key, value)` or `("write", key, value)`, with `r` and `w` as short
+    forms.  The result is the same tuple with the read values filled in.  The functions `read` and `write` take the same tuples.
+
+    Attributes:
+        initial_values: The starting values of individual keys, as (key, value) pairs.
+        initial_value: The starting value of every other key.  By default it is unknown until the key's first read.
     """
 
     initial_values: tuple[tuple[Value, Value], ...] = ()
@@ -160,11 +173,11 @@ class MultiRegister(Specification):
 
     @property
     def initial(self) -> State:
-        """What is known of the registers: a frozen set of (key, value)."""
+        """The known starting values, as a frozenset of (key, value) pairs."""
         return frozenset(self.initial_values)
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """The transaction's reads and writes in order."""
+        """Apply a transaction's reads and writes in order."""
         if call.function not in ("txn", "read", "write"):
             raise UnknownFunctionError(self.name, call.function, "txn", "read", "write")
         assert isinstance(state, frozenset)
@@ -184,12 +197,12 @@ class MultiRegister(Specification):
         return frozenset(values.items()) if changed else state
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """A transaction waits for others that write what it read."""
+        """Return True if `other` writes a value that `call` read from the same key."""
         reads = {part[1:] for part in self.parts(call.result or call.argument) if part[0] in ("read", "r")}
         return any(part[0] in ("write", "w") and part[1:] in reads for part in self.parts(other.argument))
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values of a key that nobody read are one."""
+        """Replace every value that was never read from its key with one placeholder."""
         read = {
             part[1:]
             for call in calls
@@ -205,14 +218,14 @@ class MultiRegister(Specification):
         return reduce
 
     def pure(self, call: Call) -> bool:
-        """Transactions that only read: they learn at most once."""
+        """Return True for read-only transactions.  They fix each unknown initial value at most once."""
         return all(part[0] in ("read", "r") for part in self.parts(call.argument))
 
     def parts(self, argument: Value) -> tuple[tuple[Value, Value, Value], ...]:
-        """The reads and writes of a transaction.
+        """Validate a transaction's argument or result, and return its micro-operations.
 
         Raises:
-            SpecificationError: it is none.
+            SpecificationError: it is not a tuple of (function, key, value) triples.
         """
         if isinstance(argument, tuple) and all(isinstance(part, tuple) and len(part) == 3 for part in argument):
             parts: tuple[tuple[Value, Value, Value], ...] = argument

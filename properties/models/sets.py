@@ -1,7 +1,6 @@
-"""Sets as sequential specifications: one whose elements are asked for one by one, and one that only grows and is read as a whole.
+"""Sequential specifications of sets: one with per-element operations, and a grow-only set that is read as a whole.
 
-They are two, because the elements of the first have nothing to do with each other, so that each is judged by itself, whereas a read
-of the whole set ties all of them together.
+They are separate models because the first can be checked element by element.  A read of the whole set relates all elements.
 """
 
 from __future__ import annotations
@@ -17,23 +16,23 @@ __all__ = ["GrowSet", "Set", "answer_of", "elements_of", "twice"]
 
 @dataclass(frozen=True)
 class Set(Specification):
-    """A set: `add(element)` and `remove(element)`, which may return whether they changed it, and `contains(element) -> bool`.
+    """A set: `add(element)`, `remove(element)` and `contains(element) -> bool`.
 
-    Empty at first.  One part per element.  An `add` or `remove` that returns anything but true or false (or 1 or 0) says nothing of
-    what it found; Jepsen's return the element.
+    The set starts empty, and each element is checked separately.  `add` and `remove` may return whether they changed the set, as a bool or
+    as 1 or 0.  Any other result is ignored, such as the element itself, which Jepsen returns.
     """
 
     @property
     def initial(self) -> State:
-        """False: the element is not there."""
+        """False, meaning that the element is absent."""
         return False
 
     def partition(self, operation: Operation) -> Hashable:
-        """The element."""
+        """Return the operation's element."""
         return operation.argument
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """What happens to one element."""
+        """Apply a call to one element.  The state is whether the element is present."""
         if call.function not in ("add", "remove", "contains"):
             raise UnknownFunctionError(self.name, call.function, "add", "remove", "contains")
         answer = answer_of(call)
@@ -44,13 +43,16 @@ class Set(Specification):
                 return state
             return state if answer is state else _refusal(state, call)
         adding = call.function == "add"
-        # It was there before an add that changed nothing, and before a remove that did.
+        # The element was present before an add that returned false, and before a remove that returned true.
         if answer is not None and (answer is adding) is state:
             return _refusal(state, call)
         return adding
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """Who was told that the element is there waits for an add, and the other way round."""
+        """Return False unless `other` may add the element that `call` found present, or remove the one that it found absent.
+
+        A call without a boolean result always gives True.
+        """
         answer = answer_of(call)
         if answer is None:
             return True
@@ -58,15 +60,15 @@ class Set(Specification):
         return other.function == ("add" if found else "remove") and answer_of(other) is not False
 
     def pure(self, call: Call) -> bool:
-        """Asking is, and so are adds and removes that changed nothing."""
+        """Return True for `contains`, and for an add or a remove that reported no change."""
         return call.function == "contains" or answer_of(call) is False
 
 
 def answer_of(call: Call | Operation) -> bool | None:
-    """What a call said of its element, if it said anything: true or false, or 1 or 0 for them, as Redis has it.
+    """Return a call's boolean result, or None if it has none.  1 and 0 count as True and False, as in Redis.
 
-    An `add` or `remove` that gives back its argument says nothing by it; `contains` may return (element, answer), and what is about
-    (key, element) may return (key, answer).
+    An `add` or `remove` that echoes its argument has no boolean result.  `contains` may return (element, answer), and a call on (key,
+    element) may return (key, answer).
     """
     result, argument = call.result, call.argument
     if isinstance(result, tuple) and isinstance(argument, tuple) and len(result) == len(argument) == 2 and type(result[1]) is bool:
@@ -80,17 +82,19 @@ def answer_of(call: Call | Operation) -> bool | None:
 
 
 def _refusal(state: State, call: Call) -> Refusal:
-    """In words: each of these is refused in one state only."""
+    """Explain why a call is illegal, given whether its element is present."""
     there = "is there already" if call.function == "add" else "is there"
     return Refusal("{} " + (there if state else "is not there"), call.argument)
 
 
 @dataclass(frozen=True)
 class GrowSet(Specification):
-    """A set that only grows, as in Jepsen's set test: `add(element)`, and `read()`, which returns all elements.
+    """A grow-only set, as in Jepsen's set test: `add(element)`, and `read()`, which returns all elements.
 
-    Empty at first.  The order in which a read lists the elements is of no account, but no element is in a set twice.  With `within`
-    only these elements count, and reads are asked of no other: what the whole set does, each selection of its elements does too.
+    The set starts empty.  A read may list the elements in any order, but must not list one twice.
+
+    Attributes:
+        within: If given, ignore all other elements.  A linearizable history stays linearizable under this restriction.
     """
 
     within: frozenset[Value] | None = None
@@ -101,7 +105,7 @@ class GrowSet(Specification):
         return frozenset()
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """An add puts its element in; a read shows all that are."""
+        """Add an element, or check that a read returned exactly the current elements."""
         assert isinstance(state, frozenset)
         if call.function == "add":
             return state if self.within is not None and call.argument not in self.within else state | {call.argument}
@@ -123,7 +127,7 @@ class GrowSet(Specification):
         return Refusal("{} is not in the set, and the read shows it", min(seen - state, key=spelled))
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """A read waits for the elements that it shows; where the set has others already, it waits in vain."""
+        """Return True if `other` adds an element that the read `call` still needs.  Nothing helps once the set has an element too many."""
         assert isinstance(state, frozenset)
         if call.function != "read" or not call.known:
             return True
@@ -132,12 +136,12 @@ class GrowSet(Specification):
         return other.function == "add" and other.argument in seen and other.argument not in state and state <= seen
 
     def pure(self, call: Call) -> bool:
-        """Reads are."""
+        """Return True for reads."""
         return call.function == "read"
 
 
 def twice(shown: Iterable[Value]) -> Value:
-    """The first element that stands there for the second time; nil if none does."""
+    """Return the first element that repeats an earlier one, or None."""
     seen = set()
     for element in shown:
         if element in seen:
@@ -147,10 +151,10 @@ def twice(shown: Iterable[Value]) -> Value:
 
 
 def elements_of(result: Value) -> Sequence[Value]:
-    """The elements that a read of a whole set shows.
+    """Return the elements in the result of a whole-set read.
 
     Raises:
-        SpecificationError: it is no collection.
+        SpecificationError: the result is neither a tuple nor a frozenset.
     """
     if isinstance(result, tuple):
         return result

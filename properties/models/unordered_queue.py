@@ -1,9 +1,8 @@
-"""Queues that promise no order: what is put in comes out once, whenever it likes (Knossos's `unordered-queue`, Jepsen's `queue`).
+"""A queue that delivers each value once, in any order (Knossos's `unordered-queue`, Jepsen's `queue`).
 
-Who takes is given any of the values inside, so a call of which nobody knows what it took leads to several states.  `UnorderedQueue` keeps
-them all: its states are sets of bags, of which each known result leaves those that fit.  Histories whose values are all different need no
-search (`properties/linearizability/specialized/unordered_queue.py`), and where nobody ever found the queue empty, takings of unknown
-outcome change nothing for anybody.
+A dequeue with an unknown outcome may have removed any value, so it has several possible next states.  `UnorderedQueue` tracks all of them:
+its state is a set of multisets, and each known result keeps those that fit.  If no dequeue found the queue empty, unknown dequeues can be
+ignored.  Histories with unique values need no search (see `linearizability/specialized/unordered_queue.py`).
 """
 
 from __future__ import annotations
@@ -19,19 +18,20 @@ from ..specification import Call, Refusal, Specification, SpecificationError, St
 __all__ = ["UnorderedQueue"]
 
 Bag: TypeAlias = "frozenset[tuple[Value, int]]"
-"""Values, and how often each is inside."""
+"""A multiset, as (value, count) pairs."""
 
 EMPTY: Bag = frozenset()
 
 UNTAKEN = object()
-"""Stands for every value that nobody was given."""
+"""A placeholder for any value that no dequeue returned."""
 
 
 @dataclass(frozen=True)
 class UnorderedQueue(Specification):
-    """A queue without an order: `enqueue(value)`, and `dequeue()`, which returns any of the values inside, nil if there is none.
+    """An unordered queue: `enqueue(value)`, and `dequeue()`, which returns any value in the queue, or nil if it is empty.
 
-    With `forgetful`, takings of unknown outcome do nothing: nobody needs them where no `dequeue` returned nil.
+    Attributes:
+        forgetful: Treat dequeues with unknown outcomes as no-ops.  This is exact if no dequeue returned None.
     """
 
     forgetful: bool = False
@@ -40,62 +40,62 @@ class UnorderedQueue(Specification):
 
     @property
     def initial(self) -> State:
-        """Certainly empty."""
+        """The state whose only possible content is the empty multiset."""
         return frozenset((EMPTY,))
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """Put a value in, or take one out."""
+        """Apply an enqueue or a dequeue to each possible content of the queue."""
         assert isinstance(state, frozenset)
         if call.function in self.puts:
             if call.argument is None:
                 raise SpecificationError(
                     f"{self.name}: {call.function} needs a value other than nil, which is what {self.takes[0]} of nothing returns"
                 )
-            return frozenset(_changed(bag, call.argument, 1) for bag in state)
+            return frozenset(_adjust_count(bag, call.argument, 1) for bag in state)
         if call.function not in self.takes:
             raise UnknownFunctionError(self.name, call.function, *self.puts, *self.takes)
         if not call.known:
-            taken = (_changed(bag, value, -1) for bag in state for value, _times in bag)
+            taken = (_adjust_count(bag, value, -1) for bag in state for value, _times in bag)
             return state if self.forgetful else state.union(taken)
         if call.result is None:
-            return frozenset((EMPTY,)) if EMPTY in state else Refusal("{} is in it, so it is not empty", _some(state))
-        left = frozenset(_changed(bag, call.result, -1) for bag in state if any(value == call.result for value, _times in bag))
+            return frozenset((EMPTY,)) if EMPTY in state else Refusal("{} is in it, so it is not empty", _example_value(state))
+        left = frozenset(_adjust_count(bag, call.result, -1) for bag in state if any(value == call.result for value, _times in bag))
         return left or Refusal("{} is not in it", call.result)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """Who takes a value waits for it to be put in, and who finds nothing for others to take what there is."""
+        """Return True if `other` enqueues the value that `call` dequeued, or is a dequeue when `call` found the queue empty."""
         if call.function not in self.takes or not call.known:
             return True
         return other.function in self.takes if call.result is None else other.function in self.puts and other.argument == call.result
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that nobody was given are one."""
+        """Replace every value that no dequeue returned with one placeholder."""
         taken = {call.result for call in calls if call.function in self.takes and call.known}
 
         def reduce(state: State) -> State:
             assert isinstance(state, frozenset)
-            return frozenset(_blurred(bag, taken) for bag in state)
+            return frozenset(_merge_untaken(bag, taken) for bag in state)
 
         return reduce
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
-        """One that forgets takings of unknown outcome, unless somebody found nothing."""
+        """Return a copy that ignores unknown dequeues, unless some dequeue found the queue empty."""
         found = any(one.function in self.takes and one.ok and one.result is None for one in operations)
         if found:
             return self
         other = copy(self)
-        object.__setattr__(other, "forgetful", True)  # not `replace`, as an heir may be made from something else
+        object.__setattr__(other, "forgetful", True)  # `replace` would fail for a subclass with a different constructor
         return other
 
 
-def _changed(bag: Bag, value: Value, by: int) -> Bag:
+def _adjust_count(bag: Bag, value: Value, by: int) -> Bag:
     times = by + next((times for held, times in bag if held == value), 0)
     others = [pair for pair in bag if pair[0] != value]
     return frozenset([*others, (value, times)] if times else others)
 
 
-def _some(state: frozenset[Bag]) -> Value:
-    """A value that is certainly there, or could be; always the same one."""
+def _example_value(state: frozenset[Bag]) -> Value:
+    """Pick, deterministically, a value that may be in the queue."""
     return min(_values(state), key=render)
 
 
@@ -103,7 +103,7 @@ def _values(state: frozenset[Bag]) -> Iterator[Value]:
     return (value for bag in state for value, _times in bag)
 
 
-def _blurred(bag: Bag, taken: set[Value]) -> Bag:
+def _merge_untaken(bag: Bag, taken: set[Value]) -> Bag:
     kept = [pair for pair in bag if pair[0] in taken]
     others = sum(times for value, times in bag if value not in taken)
     return frozenset([*kept, (UNTAKEN, others)] if others else kept)

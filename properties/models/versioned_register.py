@@ -1,8 +1,7 @@
-"""A register that counts its changes, as etcd does for each key, so that every answer says which version it is about.
+"""A register that numbers its changes, as etcd does for each key.  Jepsen's etcd test records such histories.
 
-Versions are an order of the changes that nobody has to search for, and what returned one can be placed in one state only.  So histories
-are decided quickly however often values repeat, and a lost update is found though another wrote the same value.  Jepsen's test of etcd
-records it so.
+The versions give the order of the changes, and an operation that returns a version fits only one state.  So histories are decided quickly
+even if values repeat.  A lost update is found even if another client wrote the same value.
 """
 
 from __future__ import annotations
@@ -19,33 +18,35 @@ NOTHING = (0, None)
 
 @dataclass(frozen=True)
 class VersionedRegister(Specification):
-    """A register that counts its changes: `write(value)`, `cas((expected, new))` and `read()` return (version, value).
+    """A register with version numbers: `write(value)`, `cas((expected, new))` and `read()` return (version, value).
 
-    The first change makes version 1; before it a read finds nothing: nil, or (nil, nil).  An answer without a version, or that is the
-    argument itself, says nothing of it.
-    `begins` is the version that is there first, and its value.
+    The first change creates version 1.  Before it, a read returns None or (None, None).  A result without a version, or one that echoes the
+    argument, leaves the version unknown.
+
+    Attributes:
+        begins: The initial (version, value).
     """
 
     begins: tuple[int, Value] = NOTHING
 
     @property
     def initial(self) -> State:
-        """The version that is there first, and its value."""
+        """The initial (version, value)."""
         return self.begins
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """A read is of the version that is there, a change makes the next."""
+        """Check a read against the current version, or apply a change and increment the version."""
         assert isinstance(state, tuple)
         version, value = state
-        told, shown = self.answer(call)
+        returned_version, returned_value = self.answer(call)
         if call.function == "read":
-            if not call.known or ((told, shown) == (None, None) and version == 0):
+            if not call.known or ((returned_version, returned_value) == (None, None) and version == 0):
                 return state
-            if (told, shown) == (None, None):
+            if (returned_version, returned_value) == (None, None):
                 return Refusal("the register holds {}, version {}, and not nothing", value, version)
-            if told not in (None, version):
-                return Refusal("the register is at version {}, not {}", version, told)
-            return state if shown == value else Refusal("version {} is {}, not {}", version, value, shown)
+            if returned_version not in (None, version):
+                return Refusal("the register is at version {}, not {}", version, returned_version)
+            return state if returned_value == value else Refusal("version {} is {}, not {}", version, value, returned_value)
         new = call.argument
         if call.function == "cas":
             if not isinstance(new, tuple) or len(new) != 2:
@@ -53,33 +54,35 @@ class VersionedRegister(Specification):
             expected, new = new
             if value != expected:
                 return Refusal("the register holds {}, and it expects {}", value, expected) if call.known else state
-        if told not in (None, version + 1):
-            return Refusal("the register is at version {}, so this cannot make version {}", version, told)
-        if shown not in (None, call.argument, new):
-            return Impossible("it wrote {}, and not {}", new, shown)
+        if returned_version not in (None, version + 1):
+            return Refusal("the register is at version {}, so this cannot make version {}", version, returned_version)
+        if returned_value not in (None, call.argument, new):
+            return Impossible("it wrote {}, and not {}", new, returned_value)
         return version + 1, new
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Versions only rise, so who was told one that is past waits in vain."""
+        """Return False if `other` is a read, or if the register has already reached the version that `call` needs.  Versions only increase.
+        """
         assert isinstance(state, tuple)
-        told, shown = self.answer(call)
-        if other.function == "read" or (call.function == "read" and (told, shown) == (None, None)):
+        returned_version, returned_value = self.answer(call)
+        if other.function == "read" or (call.function == "read" and (returned_version, returned_value) == (None, None)):
             return False
-        return told is None or state[0] < (told if call.function == "read" else told - 1)
+        return returned_version is None or state[0] < (returned_version if call.function == "read" else returned_version - 1)
 
     def pure(self, call: Call) -> bool:
-        """Reads are."""
+        """Return True for reads."""
         return call.function == "read"
 
     def answer(self, call: Call | Operation) -> tuple[int | None, Value]:
-        """The version and the value that were returned; None for what nobody said.
+        """Return the (version, value) of a call's result, with None for each unknown part.
 
         Raises:
-            SpecificationError: it has no such function, or a read returned something else.
+            SpecificationError: the function is unknown, or a read's result has another shape.
         """
         if call.function not in ("read", "write", "cas"):
             raise UnknownFunctionError(self.name, call.function, "read", "write", "cas")
-        result = call.result if call.outcome is not Outcome.INFO and call.result != call.argument else None  # which some give back
+        # some clients echo the argument
+        result = call.result if call.outcome is not Outcome.INFO and call.result != call.argument else None
         if isinstance(result, tuple) and len(result) == 2 and (result[0] is None or type(result[0]) is int):
             return result
         if call.function == "read" and result is not None:
