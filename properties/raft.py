@@ -100,7 +100,7 @@ class _Monitor:
             if host.chain(index) != chain:
                 host.chains = self._log_of(index, chain)
         if "log" in values:
-            host.replace(cast("_Told", values["log"]))
+            host.replace(cast("_LogReport", values["log"]))
         verdict = self.check(event, host)
         self._verdict = verdict if self._verdict is None else self._verdict
         return verdict
@@ -232,7 +232,7 @@ def _reported_entries(event: Observe) -> Iterator[tuple[int, int, str]]:
     if "snapshot" in values:
         yield cast("_Snapshot", values["snapshot"])
     if "log" in values:
-        first, entries = cast("_Told", values["log"])
+        first, entries = cast("_LogReport", values["log"])
         for index, (term, chain) in enumerate(entries, first):
             yield index, term, chain
 
@@ -423,7 +423,9 @@ class _PersistentState(_Monitor):
         return None if self._exempting_fault else super().feed(event)
 
     def finish(self) -> Verdict:
-        return Verdict(self.name, Status.VALID, excused(self._exempting_fault)) if self._exempting_fault and self._verdict is None else super().finish()
+        if self._exempting_fault and self._verdict is None:
+            return Verdict(self.name, Status.VALID, excused(self._exempting_fault))
+        return super().finish()
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:
         verdict = self._compare_votes(event) if "vote" in event.values else None

@@ -170,7 +170,7 @@ def overridden(kind: type, base: type) -> frozenset[str]:
     found = set()
     for name in names - parameters - HINTS.keys() - vars(Protocol).keys() - {"name"}:
         given, inherited = _raw_attribute(kind, name), _raw_attribute(base, name)
-        if given is not inherited and not getattr(inherited, "__isabstractmethod__", False) and (_is_behavior(given) or _is_behavior(inherited)):
+        if given is not inherited and not getattr(inherited, "__isabstractmethod__", False) and (_is_code(given) or _is_code(inherited)):
             found.add(name)
     return frozenset(found)
 
@@ -180,7 +180,7 @@ def _raw_attribute(kind: type, name: str) -> object:
     return next((vars(one)[name] for one in kind.__mro__ if name in vars(one)), None)
 
 
-def _is_behavior(attribute: object) -> bool:
+def _is_code(attribute: object) -> bool:
     return callable(attribute) or hasattr(attribute, "__get__")
 
 

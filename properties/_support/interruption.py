@@ -56,7 +56,7 @@ watching = _Watching()
 class Judgement:
     """A context manager that reports the start and end of a check to the listener."""
 
-    __slots__ = ("_listener", "_told")
+    __slots__ = ("_describe", "_listener")
 
     def __init__(self, told: Callable[[], str]) -> None:
         self._describe = told

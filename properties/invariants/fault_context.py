@@ -41,7 +41,7 @@ class Meanwhile:
     def down(self, since: int) -> dict[str, str]:
         """Map each host that was down after the event index `since` to a description of its last outage."""
         return {
-            host: f"{host} {_describe_cause(began)} at {began.time:.3f} s, and {f'was back at {ended.time:.3f} s' if ended else 'was still down'}"
+            host: f"{host} {_cause(began)} at {began.time:.3f} s, and {f'was back at {ended.time:.3f} s' if ended else 'was still down'}"
             for host, (began, ended) in self._down.items()
             if ended is None or ended.index > since
         }
@@ -60,7 +60,7 @@ class Meanwhile:
         return (*lines[: 2 * SHOWN], *([f"and {rest} more lines of this kind"] if rest > 0 else []))
 
 
-def _describe_cause(event: Incident) -> str:
+def _cause(event: Incident) -> str:
     error = event.detail.get("error")
     return f"{_ENDS[event.kind]}{f' with {error}' if event.kind == 'crash' and error else ''}"
 

@@ -1,18 +1,16 @@
-"""Linearizability: every operation seems to take effect at one moment between its invocation and its completion.
+"""Linearizability: every operation appears to take effect atomically between its invocation and its completion.
 
-`analyse` splits a history into the parts that the specification names (locality: Herlihy & Wing 1990), searches each part (see
-`search.py`), and says what it found.  The parts take turns with growing budgets, because one part may refute in a millisecond
-what another cannot decide in an hour; and a search that is stuck is helped by a look at the stretch where it is (`segments.py`).
-Objects all of whose values are different (registers, queues, stacks, sets, ...) need no search: `monitors` decides them in log-linear
-time, and the search is left with the few operations that explain a violation.
+`analyse` first tries a log-linear checker from `specialized/`.  These apply mainly when all written values are unique, and leave only a few
+conflicting operations for the search to explain.  Otherwise it splits the history by `Specification.partition` (locality, Herlihy & Wing
+1990) and searches each part (`search.py`).  The searches take turns with growing budgets, because one part may be refuted in a millisecond
+while another takes an hour.  When a search is stuck, the segment around that point is also checked by itself (`segments.py`).
 
-`Linearizable` is the property.  Linearizability is closed under prefixes, so its monitor says `invalid` at the very event that nothing
-can repair: it keeps a witness, an order that explains all that has completed (see `online.py`).  Where keeping it becomes too hard it
-collects operations, and looks whenever they have grown by half, and at the end; all those looks together cost about as much as two
-more searches at the end.
+`Linearizable` is the property.  Linearizability is prefix-closed, so its monitor can report the first violating event.  It maintains a
+linearization of all completed operations (`online.py`).  If that becomes too expensive, it checks the whole history each time it has grown
+by half, and at the end.  Those checks together cost about two extra final searches.
 
-Inside a run the budget counts steps, so a verdict replays.  A deadline, which depends on the machine, may be given to `analyse`
-only (`killpoint check` does); a verdict that it cut short says so.
+Inside a run the budget counts steps, so verdicts are reproducible.  Only offline checks such as `killpoint check` pass a deadline, which
+depends on the machine.  A verdict that was cut short by a deadline states that.
 """
 
 from __future__ import annotations
@@ -39,35 +37,40 @@ from .specialized import Conflict, conflict, method
 __all__ = ["Analysis", "Linearizable", "analyse", "parts_of"]
 
 DEFAULT_BUDGET = 2_000_000
-"""Steps over all parts; a few seconds at most on an ordinary machine, and far more than a run of a simulation needs."""
+"""The default limit on search steps over all parts.  It takes a few seconds, and is far more than a simulated run needs."""
 
 EXPLAINING = 50_000
-"""Steps that may be spent on a better explanation after a history was refuted."""
+"""The step budget for improving the explanation after a history is refuted."""
 
 EXPLAINED = "an order of the operations explains every result"
 
 LONGEST = 200_000
-"""Steps that a search over a whole part may take in the middle of a run."""
+"""The step budget for searching a whole part in the middle of a run."""
 
 FIRST_TURN, LONGEST_TURN = 256, 16_384
-"""Steps that a part may take before it is another's turn: the first time, and at most (tens of milliseconds)."""
+"""The number of steps in a part's first turn, and in its longest turn (tens of milliseconds)."""
 
 FIRST_LOOK, LONGEST_LOOK = 40_000, 1_000_000
-"""Steps after which a search that has decided nothing is helped by its stretches: the first time (then whenever it has taken twice as
-many), and how many that may take at most.
+"""The number of search steps before the first segment check, and the largest budget of such a check.
+
+The segment check is repeated each time the search's step count doubles.
 """
 
 
 @dataclass(frozen=True)
 class Analysis:
-    """What a search found.
+    """The result of `analyse`.
 
-    `status` is `invalid` as soon as one part is.  `part` is the part that was refuted, or that was not decided, and `deepest`
-    how far its search got: None where nothing was searched or everything is valid.  `linearizations` holds, if asked for, one
-    order per searched part that explains it.  `reason` says why an `unknown` one is not decided, or puts an `invalid` one in a
-    few words.  `method` says how it was decided, for example "by zones" or "by search, in 312 steps".  `specification` is the one that
-    refuses `deepest`, where that is not the one that was asked about (see `Conflict`).  `stuck` is the operation that could not be placed
-    if there was no time to find out more about it.
+    Attributes:
+        status: `invalid` if any part is not linearizable.
+        steps: The number of search steps taken.
+        part: The part that was refuted or left undecided.
+        deepest: The longest partial linearization of that part, if one was found.
+        linearizations: One linearization per searched part, if `orders` was requested.
+        reason: Why the result is `unknown`, or a short explanation of an `invalid` one.
+        method: How the history was decided, such as "by zones" or "by search, in 312 steps".
+        specification: The specification to explain `deepest` with, if it differs from the given one (see `Conflict`).
+        stuck: The operation that could not be placed, if the analysis was interrupted before it computed `deepest`.
     """
 
     status: Status
@@ -82,18 +85,18 @@ class Analysis:
 
 
 def parts_of(specification: Specification, operations: Iterable[Operation]) -> dict[Hashable, list[Operation]]:
-    """Operations by the part of the object that they touch, without those that certainly had no effect.
+    """Group operations by partition, dropping those that certainly had no effect.
 
     Raises:
-        SpecificationError: the specification does not know an operation.
+        SpecificationError: an operation does not fit the specification.
     """
-    return _split(specification, _counting(specification, [*operations]))
+    return _split(specification, _drop_failed(specification, [*operations]))
 
 
-def _counting(specification: Specification, everything: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations without those that certainly had no effect."""
+def _drop_failed(specification: Specification, everything: Sequence[Operation]) -> Sequence[Operation]:
+    """Drop failed operations, except those that the specification treats as observations."""
     fail = Outcome.FAIL
-    # What does not equal itself is not a number; one pass for both, as memory is what takes the time.
+    # Find failures and NaN results in the same pass, because memory access dominates the time.
     failures = [operation for operation in everything if operation.outcome is fail or operation.result != operation.result]
     if not failures:
         return everything
@@ -106,7 +109,7 @@ def _counting(specification: Specification, everything: Sequence[Operation]) -> 
             continue
         dropped.add(operation.id)
         if operation.function not in failed:
-            # It does not count, but one that the specification does not know is a mistake all the same.
+            # The operation is dropped, but still report a function that the specification lacks.
             failed.add(operation.function)
             specification.step(specification.initial, unknown_of(operation))
     return [operation for operation in everything if operation.id not in dropped]
@@ -131,15 +134,22 @@ def analyse(
     orders: bool = False,
     fast: bool = False,
 ) -> Analysis:
-    """Decide whether `operations` are linearizable, in at most `budget` steps (None: as many as it takes).
+    """Decide whether a history is linearizable.
 
-    `expired` is asked every few thousand steps; True ends the search with `unknown`, and so does `Interrupted`, raised by whoever
-    watches a clock or the memory, wherever it comes.  With `orders` a valid analysis holds the order found for each part that was
-    searched.  `fast` lets long searches go on in compiled code where that is installed (see
-    `properties/linearizability/compiled/loader.py`): the answer is the same.
+    Args:
+        specification: The sequential model.
+        operations: The history's operations.
+        budget: The most search steps to take, or None for no limit.
+        expired: Called every few thousand steps.  If it returns True, the result is `unknown`.  `Interrupted`, raised at any point, has the
+            same effect.
+        orders: Include a linearization of each searched part in a valid result.
+        fast: Continue long searches in compiled code if numba is installed.  The result is the same.
+
+    Returns:
+        The analysis.
 
     Raises:
-        SpecificationError: the specification does not know an operation, or fails (see `guard`).
+        SpecificationError: an operation does not fit the specification, or the specification is faulty (see `models/user_model.py`).
     """
     progress = Progress()
     operations = with_outcomes(operations)
@@ -158,7 +168,7 @@ def analyse(
         raise (misfit(operations) or error) from None
     if progress.refuted is not None:
         part, search = progress.refuted
-        return Analysis(Status.INVALID, progress.steps, part, reason=why, method=_searched(progress.steps), stuck=search.stuck)
+        return Analysis(Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck)
     return Analysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.told()}")
 
 
@@ -173,12 +183,12 @@ def _analyse(
     orders: bool,
     fast: bool,
 ) -> Analysis:
-    """Monitors look at the specification that was `given`, the search asks the guarded one."""
-    counting = _counting(specification, operations)
-    found = conflict(given, counting, fast=fast)
+    """Run the specialized checkers with `given`, and then search the remaining parts with the guarded `specification`."""
+    effective = _drop_failed(specification, operations)
+    found = conflict(given, effective, fast=fast)
     if found is not None:
-        return _decided(given, specification, counting, found)
-    parts = _split(specification, counting)
+        return _explain_conflict(given, specification, effective, found)
+    parts = _split(specification, effective)
     progress.parts, progress.method = len(parts), method(given)
     memory = Memory()
     for part, members in parts.items():
@@ -186,7 +196,7 @@ def _analyse(
         if found is None:
             progress.searches.append((part, Search(specification, members, memory, fast=fast)))
         elif found.operations:
-            return _decided(given, specification, members, found)
+            return _explain_conflict(given, specification, members, found)
         else:
             progress.monitored += 1
     analysis = _take_turns(specification, parts, progress, budget, expired)
@@ -194,8 +204,8 @@ def _analyse(
         stretches = progress.stretches
         impossible = None if stretches is None else stretches.first(2 * EXPLAINING + stretches.steps, expired)
         deepest = furthest(specification, parts[analysis.part], progress.refuted[1], EXPLAINING, impossible)
-        return replace(analysis, deepest=deepest, method=_searched(analysis.steps))
-    ways = (progress.method if progress.monitored else "", _searched(analysis.steps) if progress.searches else "")
+        return replace(analysis, deepest=deepest, method=_describe_search(analysis.steps))
+    ways = (progress.method if progress.monitored else "", _describe_search(analysis.steps) if progress.searches else "")
     analysis = replace(analysis, method=" and ".join(filter(None, ways)))
     if analysis.status is Status.VALID and orders:
         found_orders = (search.linearization() for _part, search in progress.searches)
@@ -203,16 +213,15 @@ def _analyse(
     return analysis
 
 
-def _searched(steps: int) -> str:
+def _describe_search(steps: int) -> str:
     return f"by search, in {steps} step{'' if steps == 1 else 's'}"
 
 
-def _decided(given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict) -> Analysis:
-    """What a monitor found, in the words of the search.
+def _explain_conflict(given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict) -> Analysis:
+    """Convert a specialized checker's result into an `Analysis`, using the search to explain a conflict.
 
-    Operations that exclude each other are a whole, unlinearizable history, which is small or nearly without choices (see `Conflict`).
-    The monitor's proof is what decides; the search is there to put it into words and to contradict a monitor that is wrong, so one that
-    does not finish (none is known) takes nothing from the verdict.
+    The conflicting operations form a small, non-linearizable history (see `Conflict`).  The search explains it and cross-checks the
+    specialized checker.  If the search runs out of steps, the verdict is still `invalid`.
     """
     how = method(given) if operations else ""
     if not found.operations:
@@ -224,7 +233,7 @@ def _decided(given: Specification, specification: Specification, operations: Seq
     search = Search(judge, found.operations)
     refuted = search.run(EXPLAINING)
     assert refuted is not True, f"the monitor that decides {how} and the search contradict each other: please report this"
-    # Many pending operations may make a small history hard to search; then how far the search came has to do.
+    # Many pending operations can make even a small history hard.  In that case, report how far the search got.
     deepest = search.deepest() if refuted is None else furthest(judge, found.operations, search, EXPLAINING)
     return Analysis(Status.INVALID, search.steps, part, deepest, reason=found.why, method=how, specification=found.specification)
 
@@ -236,7 +245,7 @@ def _take_turns(
     budget: int | None,
     expired: Callable[[], bool] | None,
 ) -> Analysis:
-    """Search all parts until one is refuted, by its search or by a stretch, all are decided, or the limits are reached."""
+    """Search the parts in round-robin order until one is refuted, all are valid, or a limit is reached."""
     spent = 0
     undecided = [_Part(part, search, Stretches(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
     turn = FIRST_TURN
@@ -249,16 +258,16 @@ def _take_turns(
                 return Analysis(Status.UNKNOWN, spent, one.part, search.deepest(), reason=reason)
             if expired is not None and expired():
                 raise Interrupted("not decided before the deadline, which depends on the machine")
-            before, looked = search.steps, stretches.steps
+            before, segment_steps = search.steps, stretches.steps
             outcome = search.run(turn if budget is None else min(turn, budget - spent))
-            if outcome is None and search.steps >= one.look_at:
-                one.look_at *= 2
-                look = min(search.steps // 2, LONGEST_LOOK)
+            if outcome is None and search.steps >= one.check_segments_at:
+                one.check_segments_at *= 2
+                segment_budget = min(search.steps // 2, LONGEST_LOOK)
                 if budget is not None:
-                    look = min(look, budget - spent - (search.steps - before))
-                if stretches.refute(search.passed, look, expired):
+                    segment_budget = min(segment_budget, budget - spent - (search.steps - before))
+                if stretches.refute(search.passed, segment_budget, expired):
                     outcome, progress.stretches = False, stretches
-            spent += search.steps - before + stretches.steps - looked
+            spent += search.steps - before + stretches.steps - segment_steps
             if outcome is False:
                 progress.refuted = one.part, search
                 return Analysis(Status.INVALID, spent, one.part)
@@ -271,28 +280,40 @@ def _take_turns(
 
 @dataclass
 class _Part:
-    """A part that is not decided yet; when its search has taken `look_at` steps, its stretches are looked at."""
+    """An undecided part.  Its segments are checked when its search has taken `check_segments_at` steps."""
 
     part: Hashable
     search: Search
     stretches: Stretches
-    look_at: int
+    check_segments_at: int
 
 
 @dataclass(frozen=True)
 class Linearizable:
-    """The object behaves as if its operations happened one after another: `Linearizable(Register())`.
+    """The operations appear to take effect atomically, in real-time order, as in `Linearizable(Register())`.
 
-    Formula: some total order of all completed and some pending operations respects real time, and the specification accepts it.
-    Cost: O(n log n) for histories whose values are all different (see `monitors`); for others linear where there is little
-    concurrency, exponential in the concurrency at worst; `budget` counts steps over all parts (None: unlimited), and `unknown` is the
-    verdict when it is spent.  `functions` restricts the property to some of the operations; None takes them all.  `places` says where
-    they stand in a file, if they do.  Source: Herlihy & Wing 1990; `search.py`, `properties/linearizability/specialized/register.py` and
-    `monitors` for the algorithms.
+    Formally, some total order of all completed operations and some pending ones respects real time and is legal for the specification
+    (Herlihy & Wing 1990).
 
-    The evidence's kind is `cannot-be-placed`; its lines give the longest order found, the first operation, by completion, that no
-    order can place, and why each candidate fails to continue it.  The kind does not name the operation: which of two conflicting
-    ones cannot be placed is an accident that shrinking must be free to change.
+    Cost: O(n log n) for most built-in models if all written values are unique (see `specialized/`).  Other histories are searched (see
+    `search.py`), which is linear with little concurrency and exponential in the concurrency at worst.
+
+    The evidence's kind is `cannot-be-placed`.  Its lines show the longest partial linearization, the first operation to complete that no
+    order can place, and why each other candidate does not help.  The kind does not name the operation, because shrinking may change which
+    of two conflicting operations is blamed.
+
+    Attributes:
+        specification: The sequential model, as an instance.
+        budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` if the budget runs out.
+        functions: Monitor only the operations with these names.  None checks all.
+        places: A function that gives the operations' locations in their file, for the evidence.
+
+    Example:
+        >>> from killpoint.properties import History, Register
+        >>> write = [Invoke(0, 0.0, "c1", 0, "write", 5), Complete(1, 0.1, "c1", 0, "ok")]
+        >>> stale_read = [Invoke(2, 0.2, "c2", 1, "read"), Complete(3, 0.3, "c2", 1, "ok", None)]
+        >>> print(Linearizable(Register()).judge(History(write + stale_read).operations).status)
+        invalid
     """
 
     specification: Specification
@@ -301,10 +322,10 @@ class Linearizable:
     places: Places | None = None
 
     def __post_init__(self) -> None:
-        """Refuses what is no specification.
+        """Validate `specification`.
 
         Raises:
-            SpecificationError: it is a class, or something else that has no `step`.
+            SpecificationError: it is a class rather than an instance, or has no `step` method.
         """
         given = self.specification
         if isinstance(given, type):
@@ -314,12 +335,12 @@ class Linearizable:
 
     @property
     def name(self) -> str:
-        """For example `Linearizable(Register)`."""
+        """The name used in verdicts, such as `Linearizable(Register)`."""
         return f"Linearizable({guarded(self.specification).name})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which says `invalid` at the very event that nothing can repair (see `online.py`)."""
-        return _Following(self)
+        """Return a monitor for one run.  It normally reports a violation at the first event that causes it (see `online.py`)."""
+        return _OnlineMonitor(self)
 
     def judge(
         self,
@@ -329,12 +350,19 @@ class Linearizable:
         fast: bool = False,
         whole: Iterable[Operation] = (),
     ) -> Verdict:
-        """The verdict on these operations; see `analyse` for `expired` and `fast`.
+        """Check a list of operations and explain any violation.
 
-        If they are the beginning of a history that is known as a `whole`, the evidence says how they ended there.
+        Args:
+            operations: The operations to check.
+            expired: Called every few thousand steps.  If it returns True, the verdict is `unknown`.
+            fast: Continue long searches in compiled code if numba is installed.  The verdict is the same.
+            whole: The full history, if `operations` is a prefix of it.  The evidence then shows each operation's final outcome.
+
+        Returns:
+            The verdict.
 
         Raises:
-            SpecificationError: the specification does not know an operation.
+            SpecificationError: an operation does not fit the specification.
         """
         operations = [*operations]
         analysis = analyse(self.specification, operations, self.budget, expired, fast=fast)
@@ -346,8 +374,8 @@ class Linearizable:
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         if analysis.deepest is None:
-            return self._unexplained(analysis)
-        # Where nothing is wrong, what equals nothing does no harm.
+            return self._brief_verdict(analysis)
+        # A value that equals nothing can cause a false violation.  It is harmless in a valid history, so check only here.
         if fault := misfit(analysis.deepest.placed + analysis.deepest.candidates):
             raise fault
         given = guarded(self.specification, operations)
@@ -356,7 +384,7 @@ class Linearizable:
             explanation = explain(judge, analysis.deepest, analysis.reason, self.places, given=given, whole=whole)
         except Interrupted as stop:
             stop.heard = True
-            return self._unexplained(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
+            return self._brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
         def explained(others: Sequence[Operation]) -> bool:
             return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
@@ -366,8 +394,8 @@ class Linearizable:
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
 
-    def _unexplained(self, analysis: Analysis) -> Verdict:
-        """The verdict on a history that was refuted when there was no time left to say more."""
+    def _brief_verdict(self, analysis: Analysis) -> Verdict:
+        """Build a brief verdict for a history that was refuted, but whose explanation was interrupted."""
         stuck = analysis.stuck
         lines = () if stuck is None else (stuck.describe(), f"(an order that places it was not found; {analysis.reason})")
         events = () if stuck is None else tuple(event for event in (stuck.invoked, stuck.completed) if event is not None)
@@ -375,8 +403,8 @@ class Linearizable:
         return Verdict(self.name, Status.INVALID, "no order of the operations explains every result", evidence)
 
 
-class _Following(Collecting):
-    """Keeps a witness for as long as one is found easily, and from then on looks whenever the history has grown by half."""
+class _OnlineMonitor(Collecting):
+    """The monitor of `Linearizable`.  It keeps an online linearization while that is cheap, and then falls back to batch checks."""
 
     kinds = (Invoke, Complete)
 
@@ -384,12 +412,12 @@ class _Following(Collecting):
         super().__init__(prop, growth=1.5, first=12)
         self._linearizable = prop
         self._witness = Witness(guarded(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST))
-        self._late = self._witness.whole
-        self._untold: dict[int, Invoke] = {}
-        """What the witness was not told of yet: it need not know what is open until it has to look for another order."""
+        self._defer_invocations = self._witness.whole
+        self._deferred: dict[int, Invoke] = {}
+        """Invocations not yet passed to the witness.  It needs open operations only when it must search for a new order."""
 
     def feed(self, event: Event) -> Verdict | None:
-        """Take the next event; `invalid` if nothing can repair the run."""
+        """Process the next event.  Return an `invalid` verdict if the history is found to be not linearizable."""
         if self._witness.fate is not ALIVE:
             return super().feed(event)
         fate = ALIVE
@@ -397,17 +425,17 @@ class _Following(Collecting):
             if isinstance(event, Invoke):
                 functions = self._linearizable.functions
                 if functions is None or event.function in functions:
-                    self._invoked[event.operation] = self._untold[event.operation] = event
-                    if not self._late:
-                        self._tell()
+                    self._invoked[event.operation] = self._deferred[event.operation] = event
+                    if not self._defer_invocations:
+                        self._flush_invocations()
             elif isinstance(event, Complete) and event.operation in self._invoked:
                 number = event.operation
                 self._completed[number] = event
-                invoked = self._untold.get(number)
+                invoked = self._deferred.get(number)
                 if invoked is not None and self._witness.append(invoked, event):
-                    del self._untold[number]
+                    del self._deferred[number]
                 else:
-                    self._tell()
+                    self._flush_invocations()
                     fate = self._witness.complete(operation_of(self._invoked[number], event))
         except UNFIT as error:
             raise advised(self._linearizable, error) from None
@@ -416,18 +444,18 @@ class _Following(Collecting):
             return verdict if verdict.status is Status.INVALID else None
         return None
 
-    def _tell(self) -> None:
-        """Tell the witness what has begun."""
-        for invoke in self._untold.values():
+    def _flush_invocations(self) -> None:
+        """Pass the deferred invocations to the witness."""
+        for invoke in self._deferred.values():
             self._witness.invoke(operation_of(invoke, None))
-        self._untold.clear()
+        self._deferred.clear()
 
     def finish(self) -> Verdict:
-        """The verdict on all operations; those without a completion may have happened or not."""
+        """Return the verdict on all operations.  Open operations count as `info`."""
         if self._witness.fate is not ALIVE or not self._invoked:
             return super().finish()
         try:
-            self._tell()
+            self._flush_invocations()
             self._witness.finish()
         except UNFIT as error:
             raise advised(self._linearizable, error) from None

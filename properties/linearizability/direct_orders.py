@@ -1,17 +1,15 @@
-"""Orders that need no search: linearizations of valid histories whose values are all different.
+"""Construct a linearization of a valid history without the general search.
 
-The monitors say *that* there is an order; a person who looks at a history wants to see one.  For three kinds of object it can be
-written down:
+The specialized checkers only prove that a linearization exists, but a picture of the history needs an actual one.  Three models allow a
+direct construction:
 
-- **Register** (and compare-and-set registers that nobody swaps).  The operations of a value stand together.  A forward zone (see
-  `properties/linearizability/specialized/register.py`) lies where it lies; a backward one goes to any moment of it that no forward zone
-  covers, which a valid history has.
-- **Growing set.**  Reads one after the other as they grow, before each the elements that it has and the one before had not.
-- **Queue.**  The order of the pairs of enqueues and dequeues that a monitor finds (see
-`properties/linearizability/specialized/queue_matching.py`), whatever the values.
+- **Register** with unique writes and no cas.  The operations on each value are contiguous.  A forward zone (see `specialized/register.py`)
+  has a fixed position.  A backward zone goes to any of its moments that no forward zone covers.
+- **Grow-only set.**  The reads are sorted by size.  Each is preceded by the adds of its new elements.
+- **FIFO queue.**  The order comes from the matching of enqueues to dequeues in `specialized/queue_matching.py`.
 
-What comes out is checked by `explains` before anybody sees it, in one pass: a construction that does not apply gives None, never a wrong
-order.  Cost: O(n log n), times the concurrency for queues.
+Every result is verified in one pass, so a construction that does not apply gives None and never a wrong order.  Cost: O(n log n), times the
+concurrency for queues.
 """
 
 from __future__ import annotations
@@ -35,16 +33,16 @@ Order: TypeAlias = list[Operation]
 Expired: TypeAlias = Callable[[], bool]
 
 LOOK = 256
-"""After how many steps somebody looks at the clock."""
+"""The number of steps between deadline checks."""
 
 
 def never() -> bool:
-    """There is no deadline."""
+    """Return False.  This is the `expired` callback for "no deadline"."""
     return False
 
 
 def constructed(specification: Specification, operations: Sequence[Operation], expired: Expired = never) -> Order | None:
-    """A linearization of the operations of one part, none of which failed; None if no construction leads to one in time."""
+    """Construct a linearization of one part, which must have no failed operations.  Return None if that fails or time runs out."""
     build = BUILDERS.get(type(specification))
     if build is None:
         return None
@@ -55,9 +53,10 @@ def constructed(specification: Specification, operations: Sequence[Operation], e
 def explains(
     specification: Specification, operations: Sequence[Operation], order: Sequence[Operation], expired: Expired = never
 ) -> bool:
-    """True if `order` is a linearization: every completed operation once, nothing before what had returned, all results as they were.
+    """Return True if `order` is a linearization of `operations`.
 
-    False as well if there was no time to see it.
+    It must contain each completed operation once, respect real time, and be legal for the specification.  The result is also False if the
+    deadline expires.
     """
     latest = -1
     for operation in order:
@@ -75,9 +74,9 @@ def explains(
 
 
 def states_along(specification: Specification, order: Iterable[Operation]) -> Iterator[State | Refusal]:
-    """The state after each operation, up to and including the first refusal.
+    """Yield the state after each operation, ending with the first refusal if there is one.
 
-    One at a time: all the states of a container that is never emptied would take as much memory as the square of its size.
+    This is a generator because all states of a growing container together need quadratic memory.
     """
     state = specification.initial
     for operation in order:
@@ -89,9 +88,9 @@ def states_along(specification: Specification, order: Iterable[Operation]) -> It
 
 
 def state_after(specification: Specification, order: Iterable[Operation]) -> State | Refusal:
-    """The state at the end of an order, or the refusal that ended it before."""
+    """Return the state after the last operation of `order`, or the first refusal."""
     state: State | Refusal = specification.initial
-    for state in states_along(specification, order):  # noqa: B007  # the last one
+    for state in states_along(specification, order):  # noqa: B007  # only the last state is needed
         pass
     return state
 
@@ -99,8 +98,8 @@ def state_after(specification: Specification, order: Iterable[Operation]) -> Sta
 # -- registers --------------------------------------------------------------------------------------
 
 
-def _register(specification: Specification, operations: Sequence[Operation]) -> Order | None:
-    """Values one after the other, each at the moment of its zone."""
+def _order_register(specification: Specification, operations: Sequence[Operation]) -> Order | None:
+    """Order the operations value by value, placing each value at a moment in its zone."""
     assert isinstance(specification, Register | CasRegister)
     groups: dict[Value, Order] = {specification.initial_value: []}
     for operation in operations:
@@ -142,8 +141,8 @@ def _register(specification: Specification, operations: Sequence[Operation]) -> 
 # -- growing sets -----------------------------------------------------------------------------------
 
 
-def _growing(_specification: Specification, operations: Sequence[Operation]) -> Order | None:
-    """Elements in the order in which reads show them first, and after the last read those that no read shows."""
+def _order_grow_set(_specification: Specification, operations: Sequence[Operation]) -> Order | None:
+    """Order the adds by the first read that contains them.  Completed adds that no read contains go last."""
     adds = {operation.argument: operation for operation in operations if operation.function == "add"}
     reads = [operation for operation in operations if operation.function == "read" and operation.completed is not None]
     shown = [(read, frozenset(read.result)) for read in reads if isinstance(read.result, tuple)]
@@ -166,17 +165,17 @@ def _growing(_specification: Specification, operations: Sequence[Operation]) -> 
 # -- queues -----------------------------------------------------------------------------------------
 
 
-def _queue(specification: Specification, operations: Sequence[Operation]) -> Order | None:
-    """Pairs of an enqueue and its dequeue, which `properties/linearizability/specialized/queue_matching.py` finds."""
+def _order_queue(specification: Specification, operations: Sequence[Operation]) -> Order | None:
+    """Order the operations by a matching of enqueues to dequeues."""
     assert isinstance(specification, FifoQueue)
     pairs = Pairs(specification, operations)
     return pairs.order() if pairs.search() else None
 
 
 BUILDERS: Mapping[type, Callable[[Specification, Sequence[Operation]], Order | None]] = {
-    Register: _register,
-    CasRegister: _register,
-    GrowSet: _growing,
-    FifoQueue: _queue,
+    Register: _order_register,
+    CasRegister: _order_register,
+    GrowSet: _order_grow_set,
+    FifoQueue: _order_queue,
 }
-"""By exact type: a specification of somebody's own is another object."""
+"""The constructions, by exact type.  A subclass may behave differently."""

@@ -1,9 +1,8 @@
-"""Why a history is not linearizable, in words that a person at 3 am understands.
+"""Explain in words why a history is not linearizable.
 
-The search leaves the longest order that it could build, the state after it, and the operation that could not be placed.  The
-explanation shows the end of that order, then that operation, then everything else that could have come next, each with the
-specification's own reason.  Where the last operation that changed the state had returned before the stuck one began, it says so,
-because that is what rules out every other order.
+The search provides the longest partial linearization, its final state, and the operation that could not be placed.  The explanation shows
+the end of that order, the stuck operation, and every other candidate, each with the specification's refusal.  If the operation that caused
+the refusal returned before the stuck one began, the explanation states that, because it rules out every other order.
 """
 
 from __future__ import annotations
@@ -24,15 +23,15 @@ from .specialized.result import returned
 __all__ = ["Explanation", "aligned", "explain", "reasons"]
 
 SHOWN = 6
-"""How many operations of the order, and how many candidates, are shown."""
+"""The number of placed operations to show, and the number of other candidates."""
 
 
 TOO_LATE = "had returned before it began"
-"""What rules out every other order, where nothing else could come next: no more need be said."""
+"""The ending of a reason that rests on real-time order.  If there are no other candidates, it needs no further note."""
 
 
 class Explanation(NamedTuple):
-    """A sentence, lines for a person, and the operations and events that they speak of, the decisive one last."""
+    """A one-sentence reason, the evidence lines, and the operation ids and event indices involved, the decisive one last."""
 
     reason: str
     lines: tuple[str, ...]
@@ -49,77 +48,82 @@ def explain(
     given: Specification | None = None,
     whole: Iterable[Operation] = (),
 ) -> Explanation:
-    """The explanation of an unlinearizable history from the configuration that got furthest; `note` is added where that helps.
+    """Explain a violation from the search's deepest configuration.
 
-    `places` says where each operation stands, if there is somewhere to look.  `given` is the specification of the history, where another
-    one refuses a part of it.  Of the beginning of a `whole` history people are told how operations ended there.
+    Args:
+        specification: The specification that refuses the stuck operation.
+        deepest: The longest partial linearization.
+        note: A specialized checker's reason.  It is appended if it adds information.
+        places: A function that gives the operations' locations in their file.
+        given: The history's own specification, if `specification` is a substitute (see `Conflict`).
+        whole: The full history, if only a prefix was checked.  The table then shows each operation's final outcome.
     """
     stuck = deepest.stuck
     placed = deepest.placed[-SHOWN:]
     hidden = len(deepest.placed) - len(placed)
     others = [operation for operation in deepest.candidates if operation is not stuck]
     rows = [(operation, "") for operation in placed]
-    why = _why(specification, deepest, given)
+    why = _explain_refusal(specification, deepest, given)
     rows.append((stuck, f"cannot be placed: {why}"))
-    rows += [(operation, _alternative(specification, deepest, operation)) for operation in others[:SHOWN]]
-    answers = _Answers(specification, [operation for operation, _note in rows])
+    rows += [(operation, _explain_candidate(specification, deepest, operation)) for operation in others[:SHOWN]]
+    result_filter = _ResultFilter(specification, [operation for operation, _note in rows])
     ids = {operation.id for operation, _note in rows}
     ended = {operation.id: operation for operation in whole if operation.id in ids}
-    lines = _table([(ended.get(operation.id, operation), said) for operation, said in rows], answers, places)
+    lines = _table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
     if hidden:
         lines.insert(0, f"(an order of {hidden} earlier operations, then)")
     if len(others) > SHOWN:
         lines.append(f"(and {len(others) - SHOWN} more that could come next, none of which leads on)")
-    counted = isinstance(specification, Counter) and specification != given  # it begins with what is not shown
-    telling = note.startswith(NEVER_WRITTEN) or note.endswith(INVOKED_LATER) or counted
-    if note and (others or not why.endswith(TOO_LATE) or telling):
+    counted = isinstance(specification, Counter) and specification != given  # its initial value sums up operations that are not shown
+    informative = note.startswith(NEVER_WRITTEN) or note.endswith(INVOKED_LATER) or counted
+    if note and (others or not why.endswith(TOO_LATE) or informative):
         lines.append(f"({note})")
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
-    return Explanation(_reason(stuck, answers), tuple(lines), tuple(operation.id for operation in shown), tuple(events))
+    return Explanation(_reason(stuck, result_filter), tuple(lines), tuple(operation.id for operation in shown), tuple(events))
 
 
 def reasons(specification: Specification, deepest: Deepest) -> list[tuple[Operation, str]]:
-    """The operation that cannot be placed, and then every other candidate, each with what stands against it."""
+    """Return the stuck operation and then each other candidate, each with the reason why it cannot extend the order."""
     others = [operation for operation in deepest.candidates if operation is not deepest.stuck]
-    stuck = (deepest.stuck, f"cannot be placed: {_why(specification, deepest)}")
-    return [stuck, *((operation, _alternative(specification, deepest, operation)) for operation in others)]
+    stuck = (deepest.stuck, f"cannot be placed: {_explain_refusal(specification, deepest)}")
+    return [stuck, *((operation, _explain_candidate(specification, deepest, operation)) for operation in others)]
 
 
-class _Answers:
-    """Which operations are there for what they return: reads, and whatever else was answered with more than None.
+class _ResultFilter:
+    """A filter that decides which results are worth showing: those of reads, and of functions that return a value.
 
-    Of these None is what they found, for example a register that nobody has written; of a write it is no news.
+    For those operations even None is informative, as in a read of an unwritten register.  For a write it is not.
     """
 
     def __init__(self, specification: Specification, operations: Sequence[Operation]) -> None:
         self._specification = specification
-        self._finding = {operation.function for operation in operations if operation.ok and _tells(operation)}
+        self._functions_with_results = {operation.function for operation in operations if operation.ok and _has_result(operation)}
 
-    def tells(self, operation: Operation) -> bool:
-        """True if what this operation returned is worth showing."""
-        finds = operation.function in self._finding or self._specification.pure(call_of(operation))
-        return operation.ok and (finds or _tells(operation))
+    def should_show(self, operation: Operation) -> bool:
+        """Return True if this operation's result should be shown."""
+        finds = operation.function in self._functions_with_results or self._specification.pure(call_of(operation))
+        return operation.ok and (finds or _has_result(operation))
 
 
-def _tells(operation: Operation) -> bool:
+def _has_result(operation: Operation) -> bool:
     return operation.result is not None and operation.result != operation.argument
 
 
-def _reason(stuck: Operation, answers: _Answers) -> str:
+def _reason(stuck: Operation, result_filter: _ResultFilter) -> str:
     if stuck.outcome is Outcome.FAIL:
-        return f"{_a(stuck.function)} failed, and no order of the operations explains it"
-    if not answers.tells(stuck):
-        return f"{_called(stuck)} of {stuck.who} returned, and no order of the operations explains it"
-    return f"{_a(stuck.function)} returned {render(stuck.result)}, and no order of the operations explains it"
+        return f"{_with_article(stuck.function)} failed, and no order of the operations explains it"
+    if not result_filter.should_show(stuck):
+        return f"{_format_call(stuck)} of {stuck.who} returned, and no order of the operations explains it"
+    return f"{_with_article(stuck.function)} returned {render(stuck.result)}, and no order of the operations explains it"
 
 
-def _a(function: str) -> str:
+def _with_article(function: str) -> str:
     return f"{'an' if function[:1].lower() in tuple('aeiou') else 'a'} {function}"
 
 
-def _why(specification: Specification, deepest: Deepest, given: Specification | None = None) -> str:
-    """Why the stuck operation does not fit, and who is to blame for the state that it met."""
+def _explain_refusal(specification: Specification, deepest: Deepest, given: Specification | None = None) -> str:
+    """Explain why the stuck operation is refused, and name the operation that caused the refusal."""
     stuck = deepest.stuck
     following = specification.step(deepest.state, call_of(stuck))
     if not isinstance(following, Refusal):
@@ -127,7 +131,7 @@ def _why(specification: Specification, deepest: Deepest, given: Specification | 
     why = str(following)
     if isinstance(following, Impossible):
         return why
-    if isinstance(specification, Container) and (first := _in_the_way(specification, deepest)):
+    if isinstance(specification, Container) and (first := _describe_blocker(specification, deepest)):
         return f"{why}; {first}"
     state = specification.initial
     blamed, refused = None, ""
@@ -136,25 +140,25 @@ def _why(specification: Specification, deepest: Deepest, given: Specification | 
         if isinstance(after, Refusal):
             return why
         if after != state:
-            # Who brought this very refusal about, not who changed something else since.
+            # Blame the operation that caused this particular refusal, not a later unrelated change.
             met = specification.step(after, call_of(stuck))
             before, refused = refused, str(met) if isinstance(met, Refusal) else ""
             blamed = operation if refused != before or blamed is None else blamed
         state = after
     if blamed is None:
-        # A register that begins with what it held in the middle of the history is one that was put in place of the given one.
+        # A substitute specification may start from a state in the middle of the history.
         later = type(given) is type(specification) and given.initial != specification.initial
         return why if later else f"{why}, as at the beginning"
-    blamed = _who_put(specification, deepest, why) or blamed
+    blamed = _find_insert(specification, deepest, why) or blamed
     if blamed.completed is not None and blamed.completed < stuck.invoked:
-        return f"{why}; {_called(blamed)} of {blamed.who} {TOO_LATE}"
-    return f"{why}, after {_called(blamed)} of {blamed.who}"
+        return f"{why}; {_format_call(blamed)} of {blamed.who} {TOO_LATE}"
+    return f"{why}, after {_format_call(blamed)} of {blamed.who}"
 
 
-def _who_put(specification: Specification, deepest: Deepest, why: str) -> Operation | None:
-    """Where somebody found a queue empty that was not: who put in what is there.  Whoever took another value is not to blame for that.
+def _find_insert(specification: Specification, deepest: Deepest, why: str) -> Operation | None:
+    """If the stuck operation found a container empty, return the insert of the value that was still in it.
 
-    Of several who put in the same the last to return, so that what is said of him holds of all.
+    If several inserts match, return the last one to complete, so that a statement about real-time order holds for all.
     """
     stuck = deepest.stuck
     if not isinstance(specification, Container | UnorderedQueue) or stuck.function not in specification.takes or stuck.result is not None:
@@ -164,9 +168,9 @@ def _who_put(specification: Specification, deepest: Deepest, why: str) -> Operat
     return max(put, key=returned, default=None)
 
 
-def _in_the_way(container: Container, deepest: Deepest) -> str:
-    """Who put in what would have to be taken first, if that is why nothing else can be; empty if it is not, or if values repeat."""
-    if type(container) not in (FifoQueue, PriorityQueue, Stack):  # it may change what is put in
+def _describe_blocker(container: Container, deepest: Deepest) -> str:
+    """Describe the insert whose value had to be removed first.  Return an empty string if that is not the cause, or if values repeat."""
+    if type(container) not in (FifoQueue, PriorityQueue, Stack):  # a subclass may transform the inserted values
         return ""
     state, stuck = deepest.state, deepest.stuck
     assert isinstance(state, tuple)
@@ -178,12 +182,12 @@ def _in_the_way(container: Container, deepest: Deepest) -> str:
     if first.completed is None:
         return ""
     if isinstance(container, FifoQueue) and wanted is not None and first.completed < wanted.invoked:
-        return f"{_called(first)} of {first.who} had returned before {_called(wanted)} of {wanted.who} began"
-    return f"{_called(first)} of {first.who} {TOO_LATE}" if first.completed < stuck.invoked else ""
+        return f"{_format_call(first)} of {first.who} had returned before {_format_call(wanted)} of {wanted.who} began"
+    return f"{_format_call(first)} of {first.who} {TOO_LATE}" if first.completed < stuck.invoked else ""
 
 
-def _alternative(specification: Specification, deepest: Deepest, operation: Operation) -> str:
-    """Why this candidate does not help."""
+def _explain_candidate(specification: Specification, deepest: Deepest, operation: Operation) -> str:
+    """Explain why placing this candidate next does not help."""
     following = specification.step(deepest.state, call_of(operation))
     if isinstance(following, Refusal):
         return f"cannot come next: {following}"
@@ -193,33 +197,33 @@ def _alternative(specification: Specification, deepest: Deepest, operation: Oper
     return "could come next, but leads no further"
 
 
-def _called(operation: Operation) -> str:
+def _format_call(operation: Operation) -> str:
     return f"{operation.function}({'' if operation.argument is None else render(operation.argument)})"
 
 
-def _table(rows: list[tuple[Operation, str]], answers: _Answers, places: Places | None) -> list[str]:
-    """`c1 write(3)   0.100 s .. 0.141 s   line 12   ok   note`, in columns."""
+def _table(rows: list[tuple[Operation, str]], result_filter: _ResultFilter, places: Places | None) -> list[str]:
+    """Format rows as aligned columns, as in `c1 write(3)   0.100 s .. 0.141 s   line 12   ok   note`."""
     operations = [operation for operation, _note in rows]
     cells = [
-        (f"{operation.process} {_called(operation)}", when, *place, _end(operation, answers), note)
+        (f"{operation.process} {_format_call(operation)}", when, *place, _format_outcome(operation, result_filter), note)
         for (operation, note), when, place in zip(rows, spans(operations), _places(operations, places), strict=True)
     ]
     return aligned(cells)
 
 
 def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Rows of equally many texts, at least one row, as lines with columns."""
+    """Format rows of strings as lines with aligned columns.  All rows must have the same length."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 
 
 def _places(operations: Sequence[Operation], places: Places | None) -> Sequence[tuple[str, ...]]:
-    """The places, if they are others than the events that a history without times is told by."""
-    told = [] if places is None else [*places(operations)]
-    return [(place,) for place in told] if any(not place.startswith("event ") for place in told) else [()] * len(operations)
+    """Return the location cell of each operation.  Omit the column if the locations are only event numbers."""
+    locations = [] if places is None else [*places(operations)]
+    return [(place,) for place in locations] if any(not place.startswith("event ") for place in locations) else [()] * len(operations)
 
 
-def _end(operation: Operation, answers: _Answers) -> str:
+def _format_outcome(operation: Operation, result_filter: _ResultFilter) -> str:
     if operation.outcome is not Outcome.OK:
         return "unknown" if operation.outcome is Outcome.INFO else "fail"
-    return f"-> {render(operation.result)}" if answers.tells(operation) else "ok"
+    return f"-> {render(operation.result)}" if result_filter.should_show(operation) else "ok"

@@ -1,7 +1,6 @@
-"""Beginnings of a history, and the first of them that is wrong.
+"""Take prefixes of a history, and find the shortest one that is not linearizable.
 
-Linearizability is closed under prefixes: a history that keeps it has kept it at each of its events.  So where a monitor says quickly of any
-beginning whether it is wrong, the first return that nothing can explain is found by halving.
+Linearizability is prefix-closed.  So with a fast checker, bisection finds the first return that no order can explain.
 """
 
 from __future__ import annotations
@@ -18,7 +17,8 @@ __all__ = ["first_wrong", "until"]
 
 
 def until(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list[Operation]:
-    """The operations as they were known at this event (`inclusive`), or just before."""
+    """Return the prefix of a history before the event `end`, or through it if `inclusive`.  Operations open at that point become pending.
+    """
     known = []
     for one in operations:
         if one.invoked >= end:
@@ -36,13 +36,13 @@ def first_wrong(
     looks: float = float("inf"),
     suspect: int | None = None,
 ) -> int | None:
-    """The event at which these operations, which are wrong, were so first; None if `judge` cannot tell.
+    """Return the event index that ends the shortest invalid prefix of an invalid history, or None if `judge` cannot decide a prefix.
 
-    What excludes each other need not have done so when the last of it returned: a read of a value is wrong once its write has failed, and
-    not while it may still take effect.  So that moment, or a `suspect` event, is only where to look next, and then just before it.
+    The last return in a conflict is a good guess, but not always the answer.  For example, a read becomes invalid only once the write of
+    its value has failed.  So the search probes that event, or `suspect`, and then the return just before it.
 
-    Cost: judging it twice if that was right, else as often as the history can be halved, or twice that; once `looks` operations were looked
-    at, the best so far has to do.
+    Cost: two calls of `judge` if the guess is right, and at most about 2 log n otherwise.  After `looks` operations have been checked in
+    total, the best bound so far is returned.
     """
     ends = sorted(one.completed for one in operations if one.completed is not None)
     low, high = 0, len(ends) - 1
@@ -56,9 +56,9 @@ def first_wrong(
             middle, before = high - 1, False
         else:
             middle, before = (low + high) // 2, True
-        beginning = until(operations, ends[middle], inclusive=True)
-        looked += len(beginning)
-        found = judge(beginning)
+        prefix = until(operations, ends[middle], inclusive=True)
+        looked += len(prefix)
+        found = judge(prefix)
         if found is None:
             return None
         if found.operations:

@@ -1,18 +1,16 @@
-"""Orders for people: of each part of an object one that explains it, or the longest partial ones and why they end.
+"""Find linearizations to display: a full one for each valid part, and the longest partial ones for each invalid part.
 
-A verdict needs one refuted part and a handful of operations.  A picture wants more: an order of every part, and where there is none,
-how far the operations *can* be put in order, and what stands against each that could come next.  So, part by part:
+A verdict needs only one refuted part.  A picture of the history needs an order for every part, so each part goes through these steps:
 
-1. A construction, where there is one (`direct_orders.py`), or else the search, gives the order of a valid part.
-2. Linearizability is closed under prefixes.  So where a monitor refutes a part, bisection finds the first return that cannot be
-   passed: a dozen looks of the monitor.  What was called before it, all that had not returned taken as pending, is a valid history,
-   whose order is the longest partial one, unless it needs an operation whose answer came later and was another.  Then, and where there
-   is no monitor, the search says how far it came.
-3. From the end of that order a small search in what was concurrent finds up to four that end in different states, since "the register
-   holds 3" is only half the answer if it might as well hold 4.
+1. For a valid part, a direct construction (`direct_orders.py`) or else the search gives a linearization.
+2. If a specialized checker refutes the part, bisection finds the first return that cannot be passed.  The prefix before it is valid, and
+its linearization is the longest partial one.  This fails if that order relies on an open operation that later returned a different result.
+In that case, and without a specialized checker, the search's deepest configuration is used.
+3. A small local search finds up to four partial orders that end in different states.  "The register holds 3" is misleading if it could also
+hold 4.
 
-Steps are counted and `expired` is asked, so this ends; what was not found by then is said (`Part.note`).  Parts take turns in no order but
-their own: the budget of one part is its share of what is left, so that a hard one does not starve the others.
+The work is limited by a step budget and a deadline, and `Part.note` reports anything left undone.  Each part gets an equal share of the
+remaining budget, so that a hard part does not starve the others.
 """
 
 from __future__ import annotations
@@ -37,17 +35,17 @@ from .specialized.result import returned
 __all__ = ["Order", "Part", "orders_of"]
 
 BUDGET = 1_000_000
-"""Steps of all searches together; some ten seconds at most."""
+"""The step budget of all searches together.  It takes about ten seconds at most."""
 
 WAYS, LOCAL, WIDEST = 4, 3_000, 12
-"""How many partial orders of a part are shown, and the steps and the operations that looking for others may take."""
+"""The most partial orders shown per part, and the limits on steps and operations in the local search for them."""
 
 
 @dataclass(frozen=True)
 class Order:
-    """Operations in linearization order, which `specification` accepts.
+    """A full or partial linearization that `specification` accepts.
 
-    A partial one ends at `stuck`, which cannot come next; `reasons` say why, and what stands against each other candidate.
+    A partial one ends before `stuck`, which cannot be placed.  `reasons` explains that, and why each other candidate does not help.
     """
 
     specification: Specification
@@ -56,16 +54,16 @@ class Order:
     reasons: tuple[tuple[Operation, str], ...] = ()
 
     def states(self) -> Iterator[State]:
-        """The state after each operation.  Made as they are asked for, since all of them may be much."""
+        """Yield the state after each operation.  The states are computed lazily, because they can be large."""
         return states_along(self.specification, self.operations)
 
 
 @dataclass(frozen=True)
 class Part:
-    """One part of an object, its operations (without failed ones that say nothing), and the orders found.
+    """One part of an object, with its operations and the linearizations found.  Failed operations that observed nothing are omitted.
 
-    `orders` has one that is whole if the part is valid, partial ones otherwise, the longest first; none if none was found.  `note`
-    says what was not done, and why.
+    `orders` holds one full linearization if the part is valid, and otherwise partial ones, the longest first.  It is empty if none was
+    found.  `note` explains any work that was left undone.
     """
 
     name: Hashable
@@ -76,8 +74,8 @@ class Part:
 
 
 @dataclass
-class _Allowance:
-    """What is left to be spent."""
+class _Budget:
+    """The remaining step budget, which is divided among the remaining parts."""
 
     steps: int
     expired: Expired
@@ -89,7 +87,7 @@ class _Allowance:
         self.parts -= 1
 
     def spend(self, search: Search) -> bool | None:
-        """Let a search go on for its share, in short turns, as long as there is time."""
+        """Run a search in short slices until it ends, uses up this part's share, or reaches the deadline.  Return its outcome."""
         end = search.steps + self._share
         outcome = search.outcome
         while outcome is None and search.steps < end and not self.expired():
@@ -105,32 +103,32 @@ def orders_of(
     budget: int = BUDGET,
     expired: Expired = never,
 ) -> list[Part]:
-    """The parts of the object in the order of their first operations, each with its orders.
+    """Return each part of the object with its linearizations, ordered by the parts' first operations.
 
     Raises:
-        SpecificationError: the specification does not know an operation.
+        SpecificationError: an operation does not fit the specification.
     """
     parts = parts_of(specification, operations)
-    allowance = _Allowance(budget, expired, len(parts))
+    allowance = _Budget(budget, expired, len(parts))
     found = []
     for name, members in parts.items():
         allowance.next_part()
-        found.append(_part(specification, _told(specification, name), members, allowance))
+        found.append(_build_part(specification, _display_name(specification, name), members, allowance))
     return found
 
 
-def _told(specification: Specification, name: Hashable) -> Hashable:
-    """What people call a part: of independent objects that have no parts themselves, the key."""
+def _display_name(specification: Specification, name: Hashable) -> Hashable:
+    """Return a part's display name.  For an independent object with no further partitions, this is just the key."""
     if isinstance(specification, Independent) and isinstance(name, tuple) and name[1] is None:
         key: Hashable = name[0]
         return key
     return name
 
 
-def _part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Allowance) -> Part:
+def _build_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget) -> Part:
     monitored = conflict(specification, members)
     if monitored is None:
-        return _searched(specification, name, members, allowance)
+        return _search_part(specification, name, members, allowance)
     if not monitored.operations:
         order = _valid_order(specification, members, allowance)
         if order is not None:
@@ -138,14 +136,14 @@ def _part(specification: Specification, name: Hashable, members: Sequence[Operat
         how = f"decided {method(specification)}, which gives no order, and a search has not found one in its time"
         return Part(name, tuple(members), Status.VALID, note=how)
     if monitored.deepest is not None:
-        return Part(name, tuple(members), Status.INVALID, _partial(specification, monitored.deepest, allowance.expired))
-    return _refuted(specification, name, members, allowance)
+        return Part(name, tuple(members), Status.INVALID, _partial_orders(specification, monitored.deepest, allowance.expired))
+    return _explain_refuted_part(specification, name, members, allowance)
 
 
-def _searched(
-    specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Allowance, refuted: bool = False
+def _search_part(
+    specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget, refuted: bool = False
 ) -> Part:
-    """What the search finds in its share; `refuted` if a monitor has decided it already."""
+    """Build a `Part` by searching within its share of the budget.  `refuted` means that a specialized checker already refuted it."""
     search = Search(specification, members)
     outcome = allowance.spend(search)
     if outcome:
@@ -160,11 +158,11 @@ def _searched(
         status, note = Status.UNKNOWN, "not decided: this is how far the search came in its time"
         if refuted:
             status, note = Status.INVALID, f"decided {method(specification)}: this is how far a search came in its time"
-    orders = _partial(specification, deepest, allowance.expired) if deepest is not None else ()
+    orders = _partial_orders(specification, deepest, allowance.expired) if deepest is not None else ()
     return Part(name, tuple(members), status, orders, note)
 
 
-def _valid_order(specification: Specification, members: Sequence[Operation], allowance: _Allowance) -> Sequence[Operation] | None:
+def _valid_order(specification: Specification, members: Sequence[Operation], allowance: _Budget) -> Sequence[Operation] | None:
     if type(specification) is Independent:
         inner = constructed(specification.each, [specification.inner(operation) for operation in members], allowance.expired)
         outer = {operation.id: operation for operation in members}
@@ -177,29 +175,29 @@ def _valid_order(specification: Specification, members: Sequence[Operation], all
     return search.linearization() if allowance.spend(search) else None
 
 
-def _refuted(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Allowance) -> Part:
-    """The longest prefix that the monitor accepts, and the operation whose return ends it."""
+def _explain_refuted_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget) -> Part:
+    """Build the `Part` for a refuted history from its longest valid prefix and the operation whose return ends that prefix."""
     end = first_wrong(members, partial(conflict, specification))
     if end is None:
-        return _searched(specification, name, members, allowance, refuted=True)
+        return _search_part(specification, name, members, allowance, refuted=True)
     stuck = next(one for one in members if one.completed == end)
     prefix = until(members, end, inclusive=False)
     order = _valid_order(specification, prefix, allowance)
     if order is None:
-        return _searched(specification, name, members, allowance, refuted=True)
+        return _search_part(specification, name, members, allowance, refuted=True)
     real = {operation.id: operation for operation in members}
     order = _without_tail([real[operation.id] for operation in order], stuck)
     state = state_after(specification, order)
-    if isinstance(state, Refusal):  # an open operation was placed whose own result does not fit: it counts as unknown here
-        return _searched(specification, name, members, allowance, refuted=True)
+    if isinstance(state, Refusal):  # the order assumed a different result for an operation that was open in the prefix
+        return _search_part(specification, name, members, allowance, refuted=True)
     placed = {operation.id for operation in order}
     others = [one for one in prefix if one.id not in placed and one.id != stuck.id]
     deepest = Deepest(order, state, stuck, [stuck, *(real[one.id] for one in others)])
-    return Part(name, tuple(members), Status.INVALID, _partial(specification, deepest, allowance.expired))
+    return Part(name, tuple(members), Status.INVALID, _partial_orders(specification, deepest, allowance.expired))
 
 
 def _without_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
-    """The order up to the last operation that had to be there, so that what stands at its end was needed."""
+    """Remove `stuck` from the order, and any trailing operations that were still open when it returned."""
     assert stuck.completed is not None
     keep = len(order)
     while keep and (order[keep - 1].id == stuck.id or returned(order[keep - 1]) > stuck.completed):
@@ -210,11 +208,11 @@ def _without_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
 # -- partial orders ---------------------------------------------------------------------------------
 
 
-def _partial(specification: Specification, deepest: Deepest, expired: Expired) -> tuple[Order, ...]:
-    """The partial order that got furthest, and others that end in another state."""
+def _partial_orders(specification: Specification, deepest: Deepest, expired: Expired) -> tuple[Order, ...]:
+    """Return the deepest partial order, followed by alternatives that end in different states."""
     found = [_order(specification, deepest)]
     ends = {deepest.state}
-    for order, state in () if expired() else _elsewhere(specification, deepest):
+    for order, state in () if expired() else _alternative_orders(specification, deepest):
         if state in ends:
             continue
         ends.add(state)
@@ -230,8 +228,8 @@ def _order(specification: Specification, deepest: Deepest) -> Order:
     return Order(specification, tuple(deepest.placed), deepest.stuck, tuple(reasons(specification, deepest)))
 
 
-def _elsewhere(specification: Specification, deepest: Deepest) -> Iterator[tuple[list[Operation], State]]:
-    """Other orders that pass the same returns: the last operations of the order, and what is open, put together anew."""
+def _alternative_orders(specification: Specification, deepest: Deepest) -> Iterator[tuple[list[Operation], State]]:
+    """Yield orders that pass the same returns, with their final states, by rearranging the last placed and the open operations."""
     end = returned(deepest.stuck)
     room = max(WIDEST - len(deepest.candidates), 4)
     kept = deepest.placed[: max(len(deepest.placed) - room, 0)]

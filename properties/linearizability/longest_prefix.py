@@ -1,4 +1,4 @@
-"""How far an order can go in a history that has none: what people are told of it."""
+"""Find the longest partial linearization of an invalid history, for use in its explanation."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from .search import FARTHEST, Deepest, Search
 __all__ = ["furthest"]
 
 PASSING = 20
-"""Steps per operation that suffice to pass a history that one has been far into already."""
+"""The step budget per operation for searching a prefix that an earlier search has mostly passed."""
 
 
 def furthest(
     specification: Specification, operations: Sequence[Operation], refuted: Search, budget: int, impossible: int | None = None
 ) -> Deepest:
-    """The longest order there is, for people, after `refuted` has found that none places everything.
+    """Return the longest partial linearization, after the search `refuted` has shown that no full one exists.
 
-    A search turns back when it sees that a later read has no hope, at most `FARTHEST` returns ahead.  To a person that read is
-    the one that cannot be placed.  So this asks how many returns can be passed at all, by bisection: a handful of searches like
-    the first.  If `budget` steps do not suffice the answer is the best that is known.  `impossible` is a return that nothing can pass: what
-    is before it is tried first.
+    The search backtracks as soon as it sees an impossible read up to `FARTHEST` returns ahead, so it may stop before the operation that is
+    really at fault.  This function bisects on the number of returns that can be passed, which takes a few more searches.  If `budget` runs
+    out, it returns the best order found.  `impossible` is the rank of a return that is known to be impassable.  The prefix before it is
+    tried first.
     """
     best = refuted
     low, high = refuted.passed, min(refuted.passed + FARTHEST, refuted.returns)

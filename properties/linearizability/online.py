@@ -1,22 +1,22 @@
-"""A witness: an order of the operations so far that explains every result, kept up with each completion.
+"""Online linearizability checking: maintain one linearization, the witness, as operations complete.
 
-A run is to stop at the first event that nothing can repair, and a search after every event would cost as much as the run.  But what
-one completion changes is local.  A witness is a linearization of all that has completed; when an operation completes,
+A run should stop at the first violating event, but a full search after every event is too slow.  One completion usually needs only a local
+change to the witness:
 
-1. it is put at the end of the order, or, if it is a read, somewhere within its interval where its result fits: most are;
-2. if it stood in the order already, because somebody had seen its effect, its result must be the one that was assumed;
-3. otherwise the *window* is ordered anew: the operations from the first place where it may stand, by a search that starts from the
-   state there.  If no order of them will do, a longer window, and in the end all of the history;
-4. if that fails too, the history is not linearizable, and was until this event.
+1. The operation is appended.  A read may instead be inserted at any point in its interval where its result fits.  This covers most cases.
+2. If the operation was already placed because another one observed its effect, its result is checked in that position.
+3. Otherwise a search reorders the *window*: the suffix of the witness from the operation's earliest possible position.  If that fails, it
+tries longer windows, and finally the whole history.
+4. If the whole history has no linearization, this event is the first violation.
 
-Sound both ways: an order is only kept if the specification accepts every step of it and it respects real time (the window keeps
-this against what lies before, since what lies before stood before all of the window already, and the new operation completes now);
-a violation is only reported when the whole history was searched.  Linearizability is closed under prefixes and local, so each part
-of the object has a witness of its own, and one refuted part ends it.
+Both answers are sound.  An order is kept only if it is legal and respects real time.  Reordering a window preserves this, because the
+operations before the window already preceded all of it, and the new operation completes last.  A violation is reported only after a search
+of the whole history.  By locality each part has its own witness, and one refuted part refutes the history.
 
-Cost: for each completion a few steps of the specification, one per operation that overlaps it; a search over the window now and
-then.  Compared with looking whenever the history has grown by half it costs about the same, and it needs no look at the end.
-Prior art: the just-in-time linearization of Lowe 2017 keeps all configurations; one is enough until it fails.
+Cost: for each completion, one specification step per overlapping operation, and an occasional window search.  This is about the cost of a
+full check each time the history grows by half, and a valid run needs no check at its end.
+
+Prior art: the just-in-time linearization of Lowe 2017, as in Knossos's `linear`, keeps all configurations.  This keeps only one.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ from .suffix_model import Later
 __all__ = ["ALIVE", "Fate", "Witness"]
 
 SHORT = 2_000
-"""Steps that a search over a window may take."""
+"""The step budget for searching one window."""
 
 WINDOWS = (8, 32)
-"""How many operations more than it must a window takes in, before the whole history is searched."""
+"""The numbers of extra operations by which a window is extended before the whole history is searched."""
 
 
 class Fate(Enum):
-    """What became of a witness: an order is known, there is none, or nobody knows."""
+    """The status of a witness: a linearization is known (`ALIVE`), none exists (`REFUTED`), or tracking was abandoned (`LOST`)."""
 
     ALIVE = "alive"
     REFUTED = "refuted"
@@ -48,16 +48,16 @@ class Fate(Enum):
 
 
 ALIVE = Fate.ALIVE
-"""The same for who asks at every event: see `OK` in `properties/history.py`."""
+"""An alias for hot loops, because a global is faster to look up than an enum member."""
 
 
 class Witness:
-    """Orders for all parts of an object.  Once it is not `ALIVE` any more it takes no further operations.
+    """An incrementally maintained linearization of each part of an object.  Feed it operations only while `fate` is `ALIVE`.
 
-    `longest` is how many steps a search over the whole history of a part may take, before the witness is given up as lost.
+    `longest` is the step budget for searching a part's whole history.  If it runs out, `fate` becomes `LOST`.
 
     Raises:
-        SpecificationError: from all methods: the specification does not know an operation.
+        SpecificationError: from any method, if an operation does not fit the specification.
     """
 
     def __init__(self, specification: Specification, longest: int) -> None:
@@ -68,7 +68,7 @@ class Witness:
         self._part_of: dict[int, Hashable] = {}
 
     def invoke(self, operation: Operation) -> None:
-        """An operation began; it may take effect from now on."""
+        """Register an open operation, which may take effect from now on."""
         part = self._specification.partition(operation)
         order = self._parts.get(part)
         if order is None:
@@ -78,20 +78,20 @@ class Witness:
 
     @property
     def whole(self) -> bool:
-        """Whether the object has one part only, whatever its operations."""
+        """Whether the specification uses the default `partition`, so that there is only one part."""
         return getattr(type(self._specification), "partition", None) is Specification.partition
 
     def append(self, invoked: Invoke, completed: Complete) -> bool:
-        """Put a completed operation into the order, without an `invoke` before; only for `whole` objects.
+        """Try to place a completed operation without a search or a prior `invoke`.  Use this only if `whole` is true.
 
-        False if it does not fit easily: then `invoke` and `complete` have to be called for it.
+        Return False if that fails.  The caller must then call `invoke` and `complete` for the operation.
         """
         if completed.outcome is not OK:
             return False
         order = self._parts.get(None)
         if order is None:
             order = self._parts[None] = _Order(self._specification, self._longest)
-        # Most come at the end, and nobody asks for them again, so they are made into operations only if somebody does.
+        # Most operations are appended and never examined again, so keep the events and build the `Operation` lazily.
         call = made((invoked.function, invoked.argument, completed.result, OK))
         following = self._specification.step(order.states[-1], call)
         if isinstance(following, Refusal):
@@ -101,16 +101,16 @@ class Witness:
         return True
 
     def complete(self, operation: Operation) -> Fate:
-        """An operation ended, in whatever way."""
+        """Update the linearization for an operation that ended with any outcome, and return the new status."""
         part = self._part_of.pop(operation.id)
         if operation.outcome is not INFO:
-            # Where only the result tells which part is meant, what was assumed of it so far may be wrong.
+            # If the partition depends on the result, the operation may have been placed in the wrong part.
             moved = self._specification.partition(operation) != part
             self.fate = Fate.LOST if moved else self._parts[part].complete(operation)
         return self.fate
 
     def finish(self) -> Fate:
-        """Nothing follows: operations that are still open were perhaps never looked at, and may be unknown to the specification."""
+        """Validate the operations that are still open, which the specification may not have seen yet, and return the status."""
         for order in self._parts.values():
             for operation in order.open.values():
                 self._specification.step(self._specification.initial, unknown_of(operation))
@@ -118,9 +118,9 @@ class Witness:
 
 
 class _Order:
-    """One part's operations in the order of the witness; `states[i]` is the state before the i-th.
+    """The linearization of one part.  `states[i]` is the state before the i-th operation.
 
-    `latest` are the last of them, as events; whoever looks at the order calls `_gather` first.
+    `latest` holds the most recent operations as event pairs.  Call `_flush_latest` before reading `_order`.
     """
 
     def __init__(self, specification: Specification, longest: int) -> None:
@@ -130,23 +130,23 @@ class _Order:
         self._order: list[Operation] = []
         self.latest: list[tuple[Invoke, Complete]] = []
         self.states: list[State] = [specification.initial]
-        self._seen_early: set[int] = set()
+        self._placed_pending: set[int] = set()
 
-    def _gather(self) -> None:
-        """Make operations of the latest."""
+    def _flush_latest(self) -> None:
+        """Convert the event pairs in `latest` to operations and append them to the order."""
         self._order += [operation_of(*events) for events in self.latest]
         self.latest.clear()
 
     def complete(self, operation: Operation) -> Fate:
-        """Make room for what is now known of an operation."""
-        self._gather()
+        """Update the order for an operation's completion, and return the new status."""
+        self._flush_latest()
         counts = operation.outcome is OK or self._specification.evidence_of_failure(operation)
-        if operation.id in self._seen_early:
-            self._seen_early.discard(operation.id)
-            return self._settle(operation, counts=counts)
+        if operation.id in self._placed_pending:
+            self._placed_pending.discard(operation.id)
+            return self._confirm_placed(operation, counts=counts)
         del self.open[operation.id]
         if not counts:
-            # It does not count, but one that the specification does not know is a mistake all the same.
+            # The operation is dropped, but still report a function that the specification lacks.
             self._specification.step(self._specification.initial, unknown_of(operation))
             return Fate.ALIVE
         if self.put(operation):
@@ -154,8 +154,8 @@ class _Order:
         return self._reorder(self._earliest(operation), [operation])
 
     def put(self, operation: Operation) -> bool:
-        """Put it at the end, or where it changes nothing, if that will do."""
-        self._gather()
+        """Append the operation, or insert a pure one at an earlier point where it fits.  Return False if neither works."""
+        self._flush_latest()
         specification, states, call = self._specification, self.states, call_of(operation)
         following = specification.step(states[-1], call)
         if not isinstance(following, Refusal):
@@ -171,7 +171,7 @@ class _Order:
         return False
 
     def _earliest(self, operation: Operation) -> int:
-        """The first place in the order where it may stand: after everything that completed before it was invoked."""
+        """Return the operation's earliest possible position: after every operation that completed before it was invoked."""
         order, place = self._order, len(self._order)
         while place > 0:
             completed = order[place - 1].completed
@@ -180,8 +180,8 @@ class _Order:
             place -= 1
         return place
 
-    def _settle(self, operation: Operation, *, counts: bool) -> Fate:
-        """The result of an operation is known that stands in the order already."""
+    def _confirm_placed(self, operation: Operation, *, counts: bool) -> Fate:
+        """Check the real outcome of an operation that was placed while it was pending, and reorder if it does not fit."""
         place = next(place for place in range(len(self._order) - 1, -1, -1) if self._order[place].id == operation.id)
         if not counts:
             del self._order[place]
@@ -189,11 +189,11 @@ class _Order:
         self._order[place] = operation
         if self._specification.step(self.states[place], call_of(operation)) == self.states[place + 1]:
             return Fate.ALIVE
-        # It may have to move before things that it stands after now.
+        # The operation may have to move to an earlier position.
         return self._reorder(min(place, self._earliest(operation)), [])
 
     def _reorder(self, start: int, added: Sequence[Operation]) -> Fate:
-        """Find another order for everything from `start` on, and what was added; look further back if there is none."""
+        """Search for a new order of the suffix from `start` and the `added` operations.  Extend the window until one is found."""
         starts = sorted({max(start - more, 0) for more in WINDOWS}, reverse=True)
         for cut in (start, *(other for other in starts if other < start)):
             if cut == 0:
@@ -216,13 +216,13 @@ class _Order:
         return {True: Fate.ALIVE, False: Fate.REFUTED, None: Fate.LOST}[found]
 
     def _splice(self, cut: int, search: Search, added: Sequence[Operation]) -> None:
-        """Take over the order that a search found for everything from `cut` on."""
+        """Replace the order from position `cut` on with the linearization that `search` found."""
         found = search.linearization()
         assert found is not None
         for operation in (*self._order[cut:], *added):
             if operation.pending:
                 self.open[operation.id] = operation
-                self._seen_early.discard(operation.id)
+                self._placed_pending.discard(operation.id)
         del self._order[cut:], self.states[cut + 1 :]
         for operation in found:
             following = self._specification.step(self.states[-1], call_of(operation))
@@ -231,4 +231,4 @@ class _Order:
             self.states.append(following)
             if operation.pending:
                 del self.open[operation.id]
-                self._seen_early.add(operation.id)
+                self._placed_pending.add(operation.id)

@@ -1,39 +1,36 @@
-"""The search for a linearization: Wing & Gong's, with Lowe's cache, over the returns of a history.
+"""The general linearizability search: Wing & Gong's algorithm with Lowe's cache, which Knossos calls `wgl`.
 
-**Configurations.**  An operation must take effect between its call and its return.  Sort the completed operations by return; a
-configuration is
+**Configurations.**  The completed operations are sorted by return.  A configuration consists of:
 
-    (the first return whose operation is not yet placed, which open operations are placed, which pending ones are, the state)
+- `rank`: the first return whose operation is not placed yet
+- `mask`: the open operations that are placed
+- `pending`: the pending operations that are placed
+- `state`: the model's state
 
-Everything that returned earlier is placed and everything called later is not, so the middle part is as wide as the history is
-concurrent, however long it is: each operation borrows the bit of an operation that has returned.  Memory is linear in the
-number of remembered configurations; a bit set over the whole history, as in Porcupine, costs n bits for each.
+All operations that returned earlier are placed, and none that are called later.  So the mask needs only one bit per concurrent operation,
+and a bit is reused once its operation returns.  Porcupine's bit set needs n bits per cached configuration instead.
 
-**What is not tried**, and why nothing is lost (each is an exchange argument on a linearization that extends a configuration):
+**Pruning.**  Each rule is sound by an exchange argument on a linearization that extends the configuration.
 
-- A pure call (a read) that fits the state is placed at once: moving it here from later disturbs nobody.
-- Of two open operations with equal calls, only the one that returns first: swap them.  Pending ones return last, so of a
-  pending and a completed operation with equal function and argument that lead to the same state, only the completed one.
-- A pending operation, unless some call that is enabled now behaves differently after it: with as few pending operations as
-  possible, the next call must need it.  So a crashed write costs nothing until somebody may have read it.
-- A configuration that failed, and one that has the same position and state but has used up more pending operations than one that
-  failed: it can do less.
-- States that no call can tell apart, more than once (`Specification.reducer`).
-- What all the observations together rule out (`Specification.in_hindsight`).
-- Anything, where the next read to return can no longer be explained: it does not fit the state, and nothing that can still come
-  before it may help (`Specification.may_enable`).
-- Once every completed operation is placed the search ends; pending ones need not be placed.
+- A pure call (a read) that fits the state is placed at once.  Moving it earlier affects no other operation.
+- Of two open operations with equal calls, only the one that returns first is tried.  Likewise, a completed operation is preferred to a
+  pending one with the same function, argument and next state.
+- A pending operation is placed only if it changes the behavior of some enabled call.  In a linearization with the fewest pending
+  operations, the next call needs it.  So a crashed write costs nothing until a read may have seen it.
+- A configuration is skipped if it has already failed with the same pending operations placed, or with a subset of them.
+- States that no call can distinguish are merged (`Specification.reducer`).
+- Steps that the whole history rules out are refused (`Specification.in_hindsight`).
+- Lookahead: the search backtracks if an upcoming read does not fit the state and no remaining operation may enable it
+  (`Specification.may_enable`).
+- The search ends once every completed operation is placed.  Pending ones may be left out.
 
-States and calls are interned as small integers and every step of the specification is computed once.
+The search is **depth-first and resumable**, so the parts of a history can take turns.  Budgets count steps, which makes verdicts
+reproducible.  A step is placing one operation, passing one return, or an equal amount of cache work.  `transitions.py` memoizes the model,
+and `window.py` lists the open operations at each return.
 
-The search is **depth first and resumable**: `run(steps)` goes on from where it stopped, so that parts of a history can take
-turns (one part may refute in a millisecond what another cannot decide in an hour), and a budget counts steps, so that verdicts
-replay.  A step is one operation placed or one return passed, or what takes as long.  Cost: linear for sequential histories;
-exponential in the concurrency at worst, since the problem is NP-complete (Gibbons & Korach 1997).
+Cost: linear for sequential histories, and exponential in the concurrency at worst.  The problem is NP-complete (Gibbons & Korach 1997).
 
-`transitions.py` holds the transitions and `window.py` what is open when.
-
-Source: Wing & Gong 1993; Lowe, "Testing for linearizability", 2017 (the cache); Knossos and Porcupine.
+Sources: Wing & Gong 1993, Lowe's "Testing for linearizability" (2017), Knossos and Porcupine.
 """
 
 from __future__ import annotations
@@ -51,22 +48,25 @@ from .window import Candidate, Window
 __all__ = ["Deepest", "Memory", "Search"]
 
 Path: TypeAlias = "tuple[Path, int] | None"
-"""Operations placed by choice, the last one outermost: a list that branches share.  Pure calls follow from it."""
+"""The chosen operations as a linked list, newest first, so that branches share their prefix.  Reads placed automatically are omitted."""
 
-Hope: TypeAlias = tuple[int, int]
-"""A mask m leaves hope for an operation if first & (m ^ second): a helper is not placed yet, or the operation itself is."""
+Lookahead: TypeAlias = tuple[int, int]
+"""A lookahead condition (care, helpers) for one refused operation.
+
+It holds for a mask if `care & (mask ^ helpers)` is nonzero: either the operation is already placed, or one that may enable it is not.
+"""
 
 COMPARED = 64
-"""Comparisons with configurations that failed which take as long as a step.  Many pending operations make many of them."""
+"""The number of cache comparisons that count as one step.  Many pending operations cause many comparisons."""
 
 FARTHEST, WITNESSES = 32, 4
-"""How many returns ahead the next reads are looked for, and how many reads are looked at."""
+"""The lookahead limits: how many returns ahead to scan, and how many demanding operations to examine."""
 
 
 class Memory:
-    """How many failed configurations may still be remembered, by all searches that share it; about 150 bytes each.
+    """A cache size limit that several searches share.  `left` is the number of failed configurations that may still be stored.
 
-    Beyond that they go on, but may repeat themselves.
+    Each takes about 150 bytes.  When the limit is reached, the searches continue but may repeat work.
     """
 
     __slots__ = ("left",)
@@ -76,10 +76,13 @@ class Memory:
 
 
 class Deepest:
-    """The configuration that got furthest: operations in linearization order, and what stopped there.
+    """The longest partial linearization that a search found.
 
-    `stuck` is the operation whose return could not be passed, `state` the state it met, and `candidates` the operations that
-    could come next as far as time is concerned, `stuck` first.
+    Attributes:
+        placed: The operations in linearization order.
+        state: The model's state after them.
+        stuck: The operation whose return could not be passed.
+        candidates: The operations that real time allows next, starting with `stuck`.
     """
 
     __slots__ = ("candidates", "placed", "state", "stuck")
@@ -92,15 +95,23 @@ class Deepest:
 
 
 class Search:
-    """The search for one part of a history.  `steps` counts what was spent, `outcome` is None while nothing is decided.
+    """A resumable search for a linearization of one part of a history.
 
-    `operations` are those that count: no failed ones, except those that the specification takes as evidence.  With a `goal` it is
-    enough to pass that many returns.  `fast` lets a long search go on in compiled code, with the same answers: `continued` is
-    that (`properties/linearizability/compiled/loader.py`), or None.  Operations whose ids are `optional` need not happen (see
-    `segments.py`).
+    Args:
+        specification: The sequential model.
+        operations: The part's operations, without the failed ones that observed nothing.
+        memory: A cache limit to share with other searches.
+        goal: Succeed after passing this many returns, instead of all.
+        fast: Continue a long search in compiled code (see `compiled/loader.py`).
+        optional: The ids of completed operations that may be left out (see `segments.py`).
+
+    Attributes:
+        steps: The number of steps taken so far.
+        outcome: Whether a linearization exists, or None while that is undecided.
+        continued: The compiled search that has taken over, or None.
 
     Raises:
-        SpecificationError: the specification does not know an operation.
+        SpecificationError: an operation does not fit the specification.
     """
 
     def __init__(
@@ -115,15 +126,15 @@ class Search:
     ) -> None:
         self.steps = 0
         self._compared = 0
-        """Configurations that were compared since this was last counted as steps."""
+        """The number of cache comparisons not yet counted as steps."""
         self.outcome: bool | None = None
         self.fast = self._may_compile = fast
         self.continued: Compiled | None = None
         self._specification = specification
         self._memory = memory or Memory()
-        self._remembered = self._memory.left
+        self._cache_limit = self._memory.left
         self._operations = sorted(operations, key=attrgetter("invoked"))
-        # With a goal the end need not be reached, so what is hopeless in the end is not.
+        # Hindsight refuses steps that fail later in the history, which is wrong if only a prefix must be passed.
         guide = specification.in_hindsight(self._operations) if goal is None else specification
         self._guide = guide
         self._table = Steps(guide, self._operations)
@@ -131,18 +142,18 @@ class Search:
         self._window = Window(self._operations, self._table.classes, self._table.pure, optional, skip)
         returns = len(self._window.returning)
         self._goal = returns if goal is None else min(goal, returns)
-        # Per return, by state: the open pure calls that fit it, what is known to help, and the configurations that failed.
+        # Caches per return: the pure calls that fit each state, the lookahead conditions, and the failed configurations.
         self._fitting: list[dict[int, int] | None] = [None] * returns
-        self._hopes: list[dict[int, tuple[Hope, ...]] | None] = [None] * returns
+        self._lookaheads: list[dict[int, tuple[Lookahead, ...]] | None] = [None] * returns
         self._failed: list[set[int] | dict[int, list[int]] | None] = [None] * returns
-        self._learners: dict[tuple[int, int], list[Candidate]] = {}
-        # The frame at hand, and those below it: (return, mask, state, pending, path, next candidate).
+        self._state_changing_reads: dict[tuple[int, int], list[Candidate]] = {}
+        # The backtracking stack and the current frame.  A frame is (rank, mask, state, pending, path, next candidate).
         self._stack: list[tuple[int, int, int, int, Path, int]] = []
         self._frame: tuple[int, int, int, int, Path, int] = (0, 0, 0, 0, None, 0)
         self._best: tuple[int, int, int, Path] = (-1, 0, 0, None)
 
     def run(self, budget: int) -> bool | None:
-        """Go on for about `budget` steps.  True: a linearization exists.  False: none does.  None: not decided yet."""
+        """Continue for about `budget` steps.  Return whether a linearization exists, or None if that is still undecided."""
         if self.outcome is not None:
             return self.outcome
         if self._may_compile and self.steps >= LONG:
@@ -163,7 +174,7 @@ class Search:
                     if steps >= budget:
                         self._frame = (rank, mask, state, pending, path, 0)
                         return None
-                    # A new configuration: place what fits, pass the returns that this allows.
+                    # A new configuration: place the pure calls that fit, and pass every return that is then placed.
                     while rank < total:
                         known = fittings[rank]
                         fitting = known.get(state) if known is not None else None
@@ -183,8 +194,8 @@ class Search:
                     alive = not self._is_dead(rank, mask, state, pending)
                 if alive:
                     candidates = mutators[rank]
-                    if self._learners and (rank, state) in self._learners:
-                        candidates = candidates + self._learners[rank, state]
+                    if self._state_changing_reads and (rank, state) in self._state_changing_reads:
+                        candidates = candidates + self._state_changing_reads[rank, state]
                     following = -1
                     while at < len(candidates):
                         bit, both, earlier, call, number = candidates[at]
@@ -205,27 +216,27 @@ class Search:
                     if following >= 0:
                         state, path, at = following, (path, number), 0
                         continue
-                    self._remember(rank, mask, state, pending)
+                    self._cache_failure(rank, mask, state, pending)
                 if not stack:
                     break
                 rank, mask, state, pending, path, at = stack.pop()
-        finally:  # a step may be interrupted
+        finally:  # count the steps even if the search is interrupted
             self.steps += steps
         self.outcome = rank == total
         return self.outcome
 
     def _compile(self) -> None:
-        """From here on in compiled code, if that is possible; asked once."""
+        """Switch to the compiled search if possible.  This is attempted only once."""
         self._may_compile = False
         limits = (FARTHEST, WITNESSES)
-        self.continued = compiled(self._guide, self._operations, self._window, self._goal, self._remembered, limits)
+        self.continued = compiled(self._guide, self._operations, self._window, self._goal, self._cache_limit, limits)
         if self.continued is not None:
             self.continued.run(self.steps)
-            # What was found out is there, too.
+            # The compiled search has rebuilt the stack and the cache, so free them here.
             self._stack, self._failed = [], []
 
     def _fit(self, rank: int, state: int) -> int:
-        """The bits of the open pure calls that leave this state as it is; those that change it are noted as candidates."""
+        """Return the mask of the open pure calls that leave this state unchanged.  Record those that change it as candidates."""
         known = self._fitting[rank]
         if known is None:
             self._window.open(rank)
@@ -236,12 +247,12 @@ class Search:
             if following == state:
                 mask |= bit
             elif following >= 0:
-                self._learners.setdefault((rank, state), []).append((bit, bit, 0, call, number))
+                self._state_changing_reads.setdefault((rank, state), []).append((bit, bit, 0, call, number))
         known[state] = mask
         return mask
 
     def _next_pending(self, rank: int, mask: int, state: int, pending: int, start: int) -> tuple[int, int]:
-        """The next pending operation from `start` that is worth placing here, and the state after it; (-1, -1): none is."""
+        """Return the index of the next useful pending operation from `start`, and the state after it.  Return (-1, -1) if there is none."""
         requests, step = self._table.requests, self._table.step
         twins: set[tuple[int, int]] | None = None
         for index in range(start, self._window.pending_called[rank]):
@@ -259,20 +270,20 @@ class Search:
         return -1, -1
 
     def _needed(self, rank: int, mask: int, before: int, after: int, pending: int) -> bool:
-        """True if some enabled call behaves differently in state `after` than in state `before`."""
+        """Return True if some enabled call behaves differently in state `after` than in state `before`."""
         window, step = self._window, self._table.step
         known = self._fitting[rank]
         fitting = known.get(after) if known is not None else None
-        if (self._fit(rank, after) if fitting is None else fitting) & ~mask or (rank, after) in self._learners:
+        if (self._fit(rank, after) if fitting is None else fitting) & ~mask or (rank, after) in self._state_changing_reads:
             return True
         enabled = [entry[3] for entry in window.mutators[rank] if not mask & entry[0]]
         enabled += [entry[3] for entry in window.pending[: window.pending_called[rank]] if not pending & entry[0]]
         return any(step(call, after) >= 0 and step(call, after) != step(call, before) for call in enabled)
 
-    # Configurations that are not worth a look
+    # Pruning
 
     def _is_dead(self, rank: int, mask: int, state: int, pending: int) -> bool:
-        """True if a configuration is known to fail, or can be seen to."""
+        """Return True if this configuration has already failed, or the lookahead shows that it must fail."""
         failed = self._failed[rank]
         if failed is not None:
             key = state << self._window.width | mask
@@ -284,11 +295,11 @@ class Search:
                 for used in tried:
                     if used & pending == used:
                         return True
-        hopes = self._hopes[rank]
-        witnesses = hopes[state] if hopes is not None and state in hopes else self._hope(rank, state)
-        return any(not care & (mask ^ helpers) for care, helpers in witnesses)
+        lookaheads = self._lookaheads[rank]
+        conditions = lookaheads[state] if lookaheads is not None and state in lookaheads else self._look_ahead(rank, state)
+        return any(not care & (mask ^ helpers) for care, helpers in conditions)
 
-    def _remember(self, rank: int, mask: int, state: int, pending: int) -> None:
+    def _cache_failure(self, rank: int, mask: int, state: int, pending: int) -> None:
         if self._memory.left <= 0:
             return
         self._memory.left -= 1
@@ -301,13 +312,13 @@ class Search:
         else:
             failed.setdefault(key, []).append(pending)
 
-    def _hope(self, rank: int, state: int) -> tuple[Hope, ...]:
-        """What the next demanding operations to return need, those that do not fit this state; computed once."""
-        hopes = self._hopes[rank]
-        if hopes is None:
-            hopes = self._hopes[rank] = {}
+    def _look_ahead(self, rank: int, state: int) -> tuple[Lookahead, ...]:
+        """Compute and cache a lookahead condition for each upcoming demanding operation that this state refuses."""
+        lookaheads = self._lookaheads[rank]
+        if lookaheads is None:
+            lookaheads = self._lookaheads[rank] = {}
         window, table = self._window, self._table
-        found: list[Hope] = []
+        found: list[Lookahead] = []
         later: list[int] = []
         looked_at = 0
         for at in range(rank, min(rank + FARTHEST, self._goal)):
@@ -317,16 +328,19 @@ class Search:
             if table.demanding[table.classes[number]] and not window.optional[number]:
                 looked_at += 1
                 if table.step(table.classes[number], state) < 0:
-                    hope = self._helpers(rank, at, number, state, later)
-                    if hope is not None:
-                        found.append(hope)
+                    condition = self._helpers(rank, at, number, state, later)
+                    if condition is not None:
+                        found.append(condition)
                 if looked_at == WITNESSES:
                     break
-        hopes[state] = result = tuple(found)
+        lookaheads[state] = result = tuple(found)
         return result
 
-    def _helpers(self, rank: int, at: int, number: int, state: int, later: list[int]) -> Hope | None:
-        """What may help operation `number`, which returns at `at`; None if something may that is not open at `rank`."""
+    def _helpers(self, rank: int, at: int, number: int, state: int, later: list[int]) -> Lookahead | None:
+        """Return the lookahead condition for operation `number`, which returns at rank `at`.
+
+        Return None if an operation that is pending or not yet open at `rank` may enable it.
+        """
         window, classes, calls, may = self._window, self._table.classes, self._table.calls, self._table.specification.may_enable
         wanted, value = calls[classes[number]], self._table.states[state]
         for other in later:
@@ -343,29 +357,28 @@ class Search:
                 helpers |= window.bits[other]
         return helpers | own, helpers
 
-    # What it found
+    # Results
 
     @property
     def passed(self) -> int:
-        """How many returns the best order passes."""
+        """The number of returns that the best order passes."""
         return max(self._best_choices()[0], 0)
 
     @property
     def stuck(self) -> Operation | None:
-        """The operation whose return the best order does not pass; None if it passes all."""
+        """The operation of the first return that the best order does not pass, or None if it passes all."""
         window = self._window
         return self._operations[window.returning[self.passed]] if self.passed < len(window.returning) else None
 
     @property
     def returns(self) -> int:
-        """How many returns there are."""
+        """The number of completed operations."""
         return len(self._window.returning)
 
     def deepest(self) -> Deepest | None:
-        """Where the search got furthest; None if it placed everything, or has not begun.
+        """Return the longest partial linearization found, or None if the search placed everything or has not started.
 
-        It turns back where there is no hope, so `furthest` may get further.  Replays the choices that led there, putting in the
-        pure calls that follow from them.
+        Lookahead makes the search backtrack early, so `longest_prefix.py` may find a longer one.
         """
         window, operations = self._window, self._operations
         if self._best_choices()[0] < 0:
@@ -378,7 +391,7 @@ class Search:
         open_now += [entry[4] for entry in window.pending[: window.pending_called[rank]]]
         rest = [number for number in open_now if number not in set(done) and number != stuck]
         placed = [operations[number] for number in done]
-        # The search's own state may be a reduced one, which means nothing to people.
+        # Recompute the state, because the search's own may be reduced and meaningless to the user.
         state = self._specification.initial
         for operation in placed:
             following = self._specification.step(state, call_of(operation))
@@ -387,13 +400,13 @@ class Search:
         return Deepest(placed, state, operations[stuck], [operations[number] for number in [stuck, *sorted(rest)]])
 
     def linearization(self) -> list[Operation] | None:
-        """All operations that take effect, in an order that explains every result; None if none was found."""
+        """Return the linearization, or None if none was found.  It contains only the pending operations that it needs."""
         if not self.outcome:
             return None
         return [self._operations[number] for number in self._replay()[1]]
 
     def _replay(self) -> tuple[int, list[int]]:
-        """The return at which the best order ends, and its operations."""
+        """Replay the best path.  Return the rank that it reaches, and its operation numbers including the reads placed automatically."""
         best, choices = self._best_choices()
         window, table = self._window, self._table
         placed: list[int] = []
@@ -419,7 +432,7 @@ class Search:
         return rank, placed
 
     def _best_choices(self) -> tuple[int, list[int]]:
-        """The return up to which the best order goes, and the operations placed by choice in it."""
+        """Return the number of returns that the best order passes, and the operations chosen in it."""
         if self.continued is not None:
             return self.continued.best()
         rank, _mask, _pending, path = self._best

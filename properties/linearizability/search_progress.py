@@ -1,6 +1,6 @@
-"""How far an analysis has come: what is said of a history that was not decided in time.
+"""Describe the progress of an analysis, for progress lines and `unknown` verdicts.
 
-Nothing here asks the specification anything, since it may be the specification that took the time.
+This module never calls the specification, because the specification itself may be what is slow.
 """
 
 from __future__ import annotations
@@ -19,10 +19,15 @@ __all__ = ["Interrupted", "Progress", "advice_on"]
 
 @dataclass
 class Progress:
-    """The parts of an object: how many there are, how many a monitor decided and how, and the searches for the others.
+    """The progress of an analysis over the parts of an object.
 
-    `refuted` is the part that was found to be wrong, if one was, with its search, which need not be what found it: then it was
-    `stretches`.
+    Attributes:
+        parts: The number of parts.
+        monitored: The number of parts that a specialized checker decided.
+        method: That checker's description, such as "by zones".
+        searches: Each remaining part with its search.
+        refuted: The part that was refuted, with its search.
+        stretches: The segment checker, if it refuted that part before the search did.
     """
 
     parts: int = 0
@@ -34,39 +39,39 @@ class Progress:
 
     @property
     def steps(self) -> int:
-        """Steps taken by all searches together."""
+        """The total number of steps of all searches."""
         return sum(search.steps for _part, search in self.searches)
 
     def undecided(self) -> tuple[Hashable, Search] | None:
-        """The first part whose search has not ended."""
+        """Return the first part whose search has not ended, with that search, or None."""
         return next((each for each in self.searches if each[1].outcome is None), None)
 
     def told(self) -> str:
-        """What is decided, and how far the first search that is not has come."""
+        """Describe how many parts are decided, and how far the first undecided search has got."""
         searched = sum(search.outcome is not None for _part, search in self.searches)
-        said = []
+        clauses = []
         if self.parts > 1:
             ways = [(self.monitored, self.method), (searched, "by search")]
             how = ", ".join(f"{number} {way}" for number, way in ways if number)
-            said.append(f"{self.monitored + searched} of {self.parts} parts are decided{f' ({how})' if how else ''}")
+            clauses.append(f"{self.monitored + searched} of {self.parts} parts are decided{f' ({how})' if how else ''}")
         at = self.undecided()
         if at is not None:
             part, search = at
             of = f"of part {render(part)} " if self.parts > 1 else ""
-            said.append(f"{of}{search.passed} of {search.returns} completed operations were placed in order")
+            clauses.append(f"{of}{search.passed} of {search.returns} completed operations were placed in order")
             stuck = search.stuck
             if stuck is not None:
-                said.append(f"the next to return is {stuck_words(stuck)}")
-        return "; ".join(said) or "no operation was placed yet"
+                clauses.append(f"the next to return is {stuck_words(stuck)}")
+        return "; ".join(clauses) or "no operation was placed yet"
 
 
 def stuck_words(operation: Operation) -> str:
-    """An operation, and where it is in the history."""
+    """Describe an operation with the event index of its invocation."""
     return f"{operation.describe()} (invoked at event {operation.invoked})"
 
 
 def advice_on(specification: Specification) -> str:
-    """What would make searches with a specification faster; empty if nothing is known that would."""
+    """Suggest the optional methods that could speed up the search for this specification.  Return an empty string if it has them all."""
     kind = type(specification)
     hints = []
     if getattr(kind, "partition", None) is Specification.partition:

@@ -1,25 +1,21 @@
-"""Refuting a history by a stretch of it: what came long before is forgotten.
+"""Refute a history from one short segment, ignoring everything before it.
 
-A search that has gone wrong turns back step by step, and a history with a violation late in it makes it try all that could have come
-before, although the violation has nothing to do with that.  So a stretch is looked at by itself: the returns from `low` to `high`, from
-*any* state, and with any of the operations that are open at its beginning placed already.  If no order passes those returns, then none
-of the whole history does.
+A late violation makes the search backtrack through all earlier orders, although they are irrelevant.  So the returns from `low` to `high`
+are checked by themselves, starting from *every* state.  If no order passes them, the whole history has no linearization.  If one does,
+nothing is concluded.  This needs a *closed* model, whose states can be enumerated (see `transitions.py`).
 
-**Why.**  Let `begin` be the return before `low`.  Operations that returned by then stand in any linearization before all that are called
-after it; so it can be cut between the former and the latter.  What stands before the cut leads to some state.  What stands
-after it is an order of those called later and of some of those that are open at `begin`.  Such an order, up to the last operation
-that returns by `high`, passes the stretch from that state, if the operations that are open at `begin` are *optional* (they may be
-placed until their return, or not at all) and those called after `high` are left out, since they stand after all that returned by then.
-Pure ones that are open at `begin` change nothing, and are left out, too.
+**Why it is sound.**  Let `begin` be the return before `low`.  In any linearization, the operations that returned by `begin` precede all
+that are called after it, so the order can be cut between the two groups.  The prefix leads to some state.  The suffix consists of the later
+operations and some of those that are open at `begin`.  So the suffix passes the segment from that state if the operations open at `begin`
+are *optional*: they may be placed before their return, or not at all.  Pure ones among them change nothing and are dropped.  Operations
+called after `high` are dropped too, because they follow all that returned by then.
 
-That needs a *closed* object, whose states can be listed (see `transitions.py`).
+The state of a busy register soon stops depending on its past.  With twenty clients, five values and 10,000 operations, a wrong read costs
+the plain search ten million steps.  Segments of 16 or 64 returns refute it in hundreds to tens of thousands, whatever the history's length
+(`benchmarks/hard.py`).
 
-Saturated histories of registers forget fast.  Twenty clients, five values and 10,000 operations with a wrong read cost the search alone
-ten million steps; stretches of 16 or 64 returns refute them in hundreds or tens of thousands, however long the history is
-(`benchmarks/hard.py`).  Where a stretch can be passed nothing is concluded.
-
-**Where it went wrong.**  A stretch that is refuted goes on for some returns after the one that a search is stuck at, and any of them may be
-the one that nothing explains.  Bisection of its end finds the first that cannot be passed, as a longer stretch cannot be passed either.
+**Locating the violation.**  A refuted segment extends a few returns past the point where the search is stuck.  Bisecting on its end finds
+the first return that cannot be passed.
 """
 
 from __future__ import annotations
@@ -35,14 +31,14 @@ from .transitions import Steps, closed
 __all__ = ["Stretches"]
 
 REACHES = (16, 64, 256)
-"""How many returns before the one at which a search is stuck a stretch begins."""
+"""The segment lengths to try, in returns before the one at which the search is stuck."""
 
 TURN = 16_384
-"""Steps between two looks at the clock."""
+"""The number of steps between deadline checks."""
 
 
 class Stretches:
-    """The stretches of one part of a history; `operations` as for `Search`.  `steps` counts what was spent."""
+    """The segment checker for one part of a history.  It takes the same `operations` as `Search`, and counts its work in `steps`."""
 
     def __init__(self, specification: Specification, operations: Sequence[Operation]) -> None:
         self.steps = 0
@@ -51,12 +47,12 @@ class Stretches:
         self._returns: list[int] = []
         self._states: Sequence[State] | None = None
         self._rank = self._high = 0
-        """The return at which the search was stuck, and the last of the stretch."""
+        """The rank at which the search was stuck, and the rank of the segment's last return."""
 
     def refute(self, rank: int, budget: int, expired: Callable[[], bool] | None = None) -> bool:
-        """True if a stretch around this return, at which a search is stuck, shows that there is no linearization.
+        """Return True if a segment around the return `rank` proves that the history is not linearizable.
 
-        Takes about `budget` steps at most, and ends when `expired`, which is asked every `TURN` steps.
+        Take at most about `budget` steps, and check `expired` every `TURN` steps.
         """
         if not self._returns:
             self._returns = sorted(one.completed for one in self._operations if one.completed is not None)
@@ -66,25 +62,25 @@ class Stretches:
             return False
         ends = self.steps + budget
         self._rank, self._high = rank, min(rank + FARTHEST, len(self._returns) - 1)
-        return self._passed_by_none(self._high, ends, expired)
+        return self._refute_up_to(self._high, ends, expired)
 
     def first(self, budget: int, expired: Callable[[], bool] | None = None) -> int:
-        """After `refute` said yes: the number of the first return in that stretch that cannot be passed, as far as `budget` steps tell."""
+        """Return the rank of the first impassable return, or an upper bound if `budget` runs out.  Call this after `refute` succeeds."""
         ends = self.steps + budget
         low = self._rank - 1
         while self._high - low > 1:
             middle = (low + self._high) // 2
-            if self._passed_by_none(middle, ends, expired):
+            if self._refute_up_to(middle, ends, expired):
                 self._high = middle
             else:
                 low = middle
         return self._high
 
-    def _passed_by_none(self, high: int, ends: int, expired: Callable[[], bool] | None) -> bool:
-        return any(self._refuted(self._rank - reach, high, ends, expired) for reach in REACHES if reach < self._rank)
+    def _refute_up_to(self, high: int, ends: int, expired: Callable[[], bool] | None) -> bool:
+        return any(self._refute_segment(self._rank - reach, high, ends, expired) for reach in REACHES if reach < self._rank)
 
-    def _refuted(self, low: int, high: int, ends: int, expired: Callable[[], bool] | None) -> bool:
-        """True if no state leads through the returns from `low` to `high`."""
+    def _refute_segment(self, low: int, high: int, ends: int, expired: Callable[[], bool] | None) -> bool:
+        """Return True if the returns from `low` to `high` cannot be passed from any state."""
         assert self._states is not None
         members, optional = self._members(self._returns[low - 1], self._returns[high])
         goal = sum(one.completed is not None and one.completed <= self._returns[high] for one in members)
@@ -99,7 +95,7 @@ class Stretches:
         return True
 
     def _members(self, begin: int, end: int) -> tuple[list[Operation], frozenset[int]]:
-        """The operations of the stretch between two returns, and the ids of those that are open at its beginning."""
+        """Return the operations of the segment between two event indices, and the ids of those that are optional."""
         members = []
         optional = []
         for one in self._operations:

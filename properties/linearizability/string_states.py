@@ -1,12 +1,12 @@
-"""Values of a store as places in the values that gets returned: small states for a search over texts that grow.
+"""Compact states for searching a key-value history with appends.
 
-A key to which n texts are appended has n values, which are n * n / 2 texts long together.  But only a value that some get returned, or
-can still be completed to one by appends, matters to a search; from all others only a put leads away.  So a state is a place:
-which of the returned values begins with it, and how far.  Of those that begin with each other only the longest is kept, and of several that
-share the beginning the first in order, so that equal values are equal places.  Appending compares the text with what stands there.
+A key with n appends has n values, whose total length is quadratic.  But only a prefix of some get's result matters to the search.  Any
+other value can never be read, and only a put or a delete replaces it.  So a state is a `Place`: the index of a result and a prefix length.
+Only results that are not prefixes of others are kept, and a shared prefix always refers to the first of them.  Equal values therefore have
+equal places.
 
-Cost: memory in proportion to the history, whose gets hold those values anyway; a step compares one text, in as many values as
-share the beginning.
+Cost: memory is proportional to the history, which holds those results anyway.  A step compares the appended string with each result that
+shares the current prefix.
 """
 
 from __future__ import annotations
@@ -25,57 +25,57 @@ REFUSED = Refusal("the key holds another value")
 
 
 class Place(NamedTuple):
-    """The first `length` characters of the value with this number."""
+    """A string value, represented as the first `length` characters of the result with index `text`."""
 
     text: int
     length: int
 
 
 class Whole(NamedTuple):
-    """A value that is no text, so that nothing can be appended."""
+    """A non-string value, which is stored whole.  Appending to it is an error."""
 
     value: Value
 
 
 NOWHERE = Place(-1, 0)
-"""All values that no get returned and that no append completes to one."""
+"""The single state for all strings that are not a prefix of any result."""
 
-Standing: TypeAlias = Place | Whole
+CompactState: TypeAlias = Place | Whole
 
 
 class Store(Protocol):
-    """What a key-value store has to say."""
+    """The interface of `KeyValue` that this module needs."""
 
     @property
     def missing(self) -> Value:
-        """What a missing key reads as."""
+        """The value of an absent key."""
         ...
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """What a call does to the value of a key."""
+        """Apply a call to the value of one key."""
         ...
 
 
 class Prefixes(Specification):
-    """What `store` does on just these calls of one key.  For searches: refusals are not explained."""
+    """A compact equivalent of `store` for the given calls on one key.  It is meant for the search, and does not explain its refusals."""
 
     def __init__(self, store: Store, calls: Sequence[Call]) -> None:
         self._store = store
         results = [call.result for call in calls if call.function == "get" and call.known]
         self._texts = _longest({value for value in (store.missing, *results) if isinstance(value, str)})
-        self._shared = [_common(left, right) for left, right in pairwise(self._texts)]
-        self._shown = {result: self._standing(result) for result in (store.missing, *results)}
+        self._shared = [_common_prefix_length(left, right) for left, right in pairwise(self._texts)]
+        self._result_states = {result: self._encode(result) for result in (store.missing, *results)}
         self._last: dict[tuple[Value, Place], int] = {}
 
     @property
     def initial(self) -> State:
-        """Where the value of a missing key stands."""
-        return self._shown[self._store.missing]
+        """The state for the value of an absent key."""
+        return self._result_states[self._store.missing]
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """What the store does."""
+        """Apply a call as `KeyValue.step` does, but on compact states."""
         if call.function == "get":
-            if not call.known or state == self._shown[call.result] or (call.result is None and state == self.initial):
+            if not call.known or state == self._result_states[call.result] or (call.result is None and state == self.initial):
                 return state
             return REFUSED
         if call.function == "delete":
@@ -83,18 +83,19 @@ class Prefixes(Specification):
         assert isinstance(call.argument, tuple)
         text: Value = call.argument[1]
         if call.function == "put":
-            return self._standing(text)
+            return self._encode(text)
         if isinstance(state, Whole) or not isinstance(text, str):
-            return self._store.step(state.value if isinstance(state, Whole) else "", call)  # which says what is wrong
+            return self._store.step(state.value if isinstance(state, Whole) else "", call)  # raises the appropriate error
         assert isinstance(state, Place)
-        return state if state == NOWHERE else self._after(state, text)
+        return state if state == NOWHERE else self._append(state, text)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """A get waits for what is missing at the end of its value, or for a put that begins the value anew."""
+        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it.
+        """
         if call.function != "get" or other.function == "get":
             return call.function != "get"
-        awaited = self._shown[self._store.missing if call.result is None else call.result]
-        text = self._store.missing if other.function == "delete" else other.argument[1]  # type: ignore[index]  # a pair
+        awaited = self._result_states[self._store.missing if call.result is None else call.result]
+        text = self._store.missing if other.function == "delete" else other.argument[1]  # type: ignore[index]  # the argument is a pair
         if isinstance(awaited, Whole) or isinstance(state, Whole) or not isinstance(text, str):
             return True
         assert isinstance(state, Place)
@@ -108,20 +109,20 @@ class Prefixes(Specification):
         return self._last[at] >= state.length
 
     def pure(self, call: Call) -> bool:
-        """Gets are."""
+        """Return True for gets."""
         return call.function == "get"
 
-    def _standing(self, value: Value) -> Standing:
+    def _encode(self, value: Value) -> CompactState:
         if not isinstance(value, str):
             return Whole(value)
         number = bisect_left(self._texts, value)
         return Place(number, len(value)) if self._texts[number : number + 1] and self._texts[number].startswith(value) else NOWHERE
 
-    def _after(self, state: Place, text: str) -> Place:
-        """The first value that goes on with `text`."""
+    def _append(self, state: Place, text: str) -> Place:
+        """Return the state after appending `text`, or `NOWHERE` if no result continues that way."""
         number, length = state
         if not length:
-            following = self._standing(text)
+            following = self._encode(text)
             assert isinstance(following, Place)
             return following
         while not self._texts[number].startswith(text, length):
@@ -131,7 +132,7 @@ class Prefixes(Specification):
         return Place(number, length + len(text))
 
     def _first(self, number: int, length: int) -> int:
-        """The first value that begins with as many characters as this one does."""
+        """Return the index of the first result that shares its first `length` characters with result `number`."""
         if not length:
             return 0
         while number and self._shared[number - 1] >= length:
@@ -140,13 +141,13 @@ class Prefixes(Specification):
 
 
 def _longest(texts: Iterable[str]) -> list[str]:
-    """In order, without those with which others begin."""
+    """Return the strings in sorted order, without those that are prefixes of others."""
     ordered = sorted(texts)
     return [text for text, following in pairwise([*ordered, ""]) if not following or not following.startswith(text)]
 
 
-def _common(left: str, right: str) -> int:
-    """How many characters two texts have in common at their beginning."""
+def _common_prefix_length(left: str, right: str) -> int:
+    """Return the length of the common prefix of two strings."""
     low, high = 0, min(len(left), len(right))
     while low < high:
         middle = (low + high + 1) // 2

@@ -1,4 +1,4 @@
-"""A specification from a later state on: for searches over a part of a history, whose beginning is done."""
+"""Start a specification from a given state, to search a suffix or a segment of a history."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ __all__ = ["Later"]
 
 @dataclass(frozen=True)
 class Later(Specification):
-    """The object as it is, in another state at first.
+    """The specification `whole`, with `state` as its initial state.
 
-    What looks at a whole history (hindsight) does not apply.  States are only reduced if `reduces`: whoever wants to go on from the
-    last of them needs it as it is.
+    Hints that need the full history are not used.  States are reduced only if `reduces` is set, because a caller that continues from the
+    final state needs its real value.
     """
 
     whole: Specification
@@ -24,26 +24,26 @@ class Later(Specification):
 
     @property
     def name(self) -> str:
-        """That of the whole."""
+        """The wrapped specification's name."""
         return self.whole.name
 
     @property
     def initial(self) -> State:
-        """The state that was given."""
+        """The given starting state."""
         return self.state
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """As the whole."""
+        """Delegate to the wrapped specification."""
         return self.whole.step(state, call)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """As the whole."""
+        """Delegate to the wrapped specification."""
         return self.whole.may_enable(state, call, other)
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:
-        """As the whole, or none."""
+        """Return the wrapped specification's reducer if `reduces` is set, and None otherwise."""
         return self.whole.reducer(calls) if self.reduces else None
 
     def pure(self, call: Call) -> bool:
-        """As the whole."""
+        """Delegate to the wrapped specification."""
         return self.whole.pure(call)

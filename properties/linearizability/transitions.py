@@ -1,7 +1,7 @@
-"""Steps of a specification, each computed once: states and calls become small integers.
+"""Memoize a specification's steps, with states and calls interned as small integers, like Knossos's `memo`.
 
-A specification is pure, so what one call does in one state never changes; a search comes by the same pair thousands of times.
-The table is sparse, one dictionary per call: where all values are unique a dense one would be quadratic.
+`step` is pure, and a search reaches the same pair of state and call thousands of times.  The table has one dictionary per call, because a
+dense table would be quadratic in size when all values are unique.
 """
 
 from __future__ import annotations
@@ -14,25 +14,28 @@ from ..specification import Call, Refusal, Specification, SpecificationError, St
 __all__ = ["Steps", "closed"]
 
 STATES, ASKED, CELLS = 256, 200_000, 4_000_000
-"""The most states of an object that count as few, questions to its specification, and returns times states."""
+"""The limits for enumerating a model: its states, its states times calls, and its states times the history's returns."""
 
 
 class Steps:
-    """The calls of some operations, and the transitions that have been asked for.
+    """A lazily filled transition table for the calls of some operations.
+
+    States are condensed and reduced (see `Specification`).  State 0 is the initial one.
+
+    Attributes:
+        classes: The call number of each operation.
+        next: For each call, a map from a state to the next state, or to -1 for a refusal.  `step` fills in missing entries.
 
     Raises:
-        SpecificationError: when made; the specification does not know one of them.
-
-    `classes` gives each operation's call; `next[call]` maps a state to the next one, -1 if the call is refused there (ask `step`
-    for what is not in it).  States are condensed and reduced (see `Specification`); 0 is the initial one.
+        SpecificationError: an operation does not fit the specification.
     """
 
     def __init__(self, specification: Specification, operations: Sequence[Operation]) -> None:
         self.calls: list[Call] = []
         self.next: list[dict[int, int]] = []
         self.pure: list[bool] = []
-        self.demanding: list[bool] = []  # per call: it is a read, or was refused in some state
-        self.requests: list[int] = []  # per call: its function and argument, whatever its result
+        self.demanding: list[bool] = []  # per call: it is a completed read, or was refused in some state
+        self.requests: list[int] = []  # per call: an id for its function and argument, ignoring the result
         self.skip = -1
         self.specification = specification
         self.classes = self._intern(operations)
@@ -43,41 +46,41 @@ class Steps:
         self._numbers: dict[State, int] = {initial: 0}
 
     def _intern(self, operations: Sequence[Operation]) -> list[int]:
-        # True equals 1, but is not the same answer to everybody.
+        # Include the types in the keys, because True equals 1 but a specification may treat them differently.
         numbers: dict[tuple[Call, Value, Value], int] = {}
         requests: dict[tuple[str, Value, Value], int] = {}
         classes = []
         for operation in operations:
             call = call_of(operation)
-            asked = _kind(call.argument)
-            number = numbers.setdefault((call, asked, _kind(call.result)), len(numbers))
+            argument_type = _type_signature(call.argument)
+            number = numbers.setdefault((call, argument_type, _type_signature(call.result)), len(numbers))
             if number == len(self.calls):
-                # A search may end before it comes by a call that the specification does not know: ask now.
-                self._ask(self.specification.initial, call)
+                # Validate the call now, because the search may end without ever reaching it.
+                self._call_step(self.specification.initial, call)
                 pure = self.specification.pure(call)
                 self.calls.append(call)
                 self.next.append({})
                 self.pure.append(pure)
                 self.demanding.append(pure and call.known)
-                self.requests.append(requests.setdefault((call.function, call.argument, asked), len(requests)))
+                self.requests.append(requests.setdefault((call.function, call.argument, argument_type), len(requests)))
             classes.append(number)
         return classes
 
     def add_skip(self) -> int:
-        """One more call, which does nothing in any state: a number that is nobody's class."""
+        """Add a no-op call that belongs to no operation, and return its number."""
         self.skip = len(self.next)
         self.next.append({})
         self.requests.append(-1)
         return self.skip
 
     def step(self, call: int, state: int) -> int:
-        """The next state, or -1 if the specification refuses."""
+        """Return the next state's number, or -1 if the specification refuses the call."""
         if call == self.skip:
             return state
         known = self.next[call].get(state)
         if known is not None:
             return known
-        following = self._ask(self.states[state], self.calls[call])
+        following = self._call_step(self.states[state], self.calls[call])
         if isinstance(following, Refusal):
             number = -1
             self.demanding[call] = True
@@ -90,11 +93,11 @@ class Steps:
         self.next[call][state] = number
         return number
 
-    def _ask(self, state: State, call: Call) -> State | Refusal:
+    def _call_step(self, state: State, call: Call) -> State | Refusal:
         try:
             return self.specification.step(state, call)
         except Exception as error:
-            if not isinstance(error, SpecificationError):  # which says so itself
+            if not isinstance(error, SpecificationError):  # that error has its own context
                 shown = f"{call.function}({'' if call.argument is None else render(call.argument)})"
                 shown = f"{shown} -> {render(call.result)} in the state {spelled(state):.200}"
                 error.add_note(f"{self.specification.name}.step was asked for {shown}")
@@ -102,7 +105,7 @@ class Steps:
 
 
 def closed(steps: Steps, returns: int) -> Steps | None:
-    """The table with every call asked in every state that can be reached; None if that is too much, or a pure call changes a state."""
+    """Fill in the table for every reachable state, and return it.  Return None if it is too large, or a pure call changes a state."""
     calls = range(len(steps.calls))
     state = 0
     while state < len(steps.states):
@@ -117,6 +120,6 @@ def closed(steps: Steps, returns: int) -> Steps | None:
     return steps
 
 
-def _kind(value: Value) -> Value:
-    """The types of a value and of everything in it."""
-    return tuple(map(_kind, value)) if type(value) is tuple else type(value)
+def _type_signature(value: Value) -> Value:
+    """Return the type of a value, recursing into tuples."""
+    return tuple(map(_type_signature, value)) if type(value) is tuple else type(value)

@@ -1,7 +1,7 @@
-"""Which operations are open when: a history, seen from each of its returns.
+"""Index a history by its returns, listing the operations that are open at each.
 
-Completed operations are sorted by return.  Each borrows a bit for as long as it is open, so a set of open operations is a small
-integer, however long the history.  The lists of what is open at a return are made when a search first gets there.
+Each completed operation holds a bit while it is open, and the bit is reused afterwards.  So a set of open operations is a small integer,
+however long the history is.  The lists for a return are built when a search first reaches it.
 """
 
 from __future__ import annotations
@@ -14,24 +14,30 @@ from ..history import Operation
 __all__ = ["Candidate", "Pending", "Read", "Window"]
 
 Candidate: TypeAlias = tuple[int, int, int, int, int]
-"""An operation: its bit; that bit and those of equal calls that return earlier; the latter alone; its call; its number."""
+"""An open operation as (bit, both, earlier, call, number).
+
+`earlier` is the mask of the equal calls that return sooner and must be placed first.  `both` is `bit | earlier`.
+"""
 
 Pending: TypeAlias = Candidate
-"""The same for a pending operation; bits are its own, and of equal calls the one invoked first goes first."""
+"""A `Candidate` for a pending operation.  Pending operations have separate bits, and equal calls are placed in invocation order."""
 
 Read: TypeAlias = tuple[int, int, int]
-"""An open pure operation: its bit, its call, its number."""
+"""An open pure operation as (bit, call, number)."""
 
 
 class Window:
-    """Operations in order of invocation, known by their numbers in it.  `classes` and `pure` are those of `Steps`.
+    """The open operations at each return of a history.  An operation's number is its index in invocation order.
 
-    Per return: `return_bits`, `returning` (the operation), `called` (what is invoked since the return before), `pending_called`
-    (how many of `pending` are invoked before it).  `open(rank)` fills `reads` and `mutators` up to that return.
+    `classes` and `pure` come from `Steps`.  Operations whose ids are in `optional` may be left out, so each gets an extra no-op candidate,
+    the call `skip`, at its return.  An optional operation is never treated as equal to a mandatory one.
 
-    Operations whose ids are `optional` need not happen.  So at the return of one there is a further candidate: that it did nothing,
-    which is the call `skip`.  Among equal calls only those of one kind go in order of return: an optional one that returns first does
-    not spare a search the other, which must happen.
+    Attributes:
+        returning: The operation that returns at each rank.  `return_bits` has its bit.
+        called: The completed operations that were invoked since the previous return.
+        pending_called: The number of `pending` operations that were invoked before each return.
+        reads: The open pure operations at each return, filled in by `open`.
+        mutators: The other open operations at each return, filled in by `open`.
     """
 
     def __init__(
@@ -61,7 +67,7 @@ class Window:
         self._place_pending()
 
     def _lay_out(self) -> None:
-        """Give every completed operation a bit, and list what is called before each return."""
+        """Assign a bit to every completed operation, and list the invocations before each return."""
         returns = sorted(
             (operation.completed, number) for number, operation in enumerate(self.operations) if operation.completed is not None
         )
@@ -87,7 +93,7 @@ class Window:
         self.width = width
 
     def _place_pending(self) -> None:
-        """Pending operations that could matter, and how many of them are called before each return."""
+        """List the pending operations that are not pure, and count how many are invoked before each return."""
         available: dict[int, int] = {}
         for number, operation in enumerate(self.operations):
             call = self.classes[number]
@@ -105,7 +111,7 @@ class Window:
             self.pending_called.append(count)
 
     def open(self, rank: int) -> None:
-        """Prepare the lists of operations that are open at this return, and at all before it."""
+        """Build the lists of open operations for every return up to and including `rank`."""
         while len(self.mutators) <= rank:
             at = len(self.mutators)
             gone = self.returning[at - 1] if at else -1

@@ -172,8 +172,9 @@ class Guarded(Specification):
             has_flag, alike = True, initial is None or type(initial) is bool
         if has_flag and not alike:
             raise SpecificationError(
-                f"{self.name}.step returned {render(following)}, {self._describe_step(state, call)}{self._step_location()}; it must return the next "
-                f"state alone, or a Refusal that says why there is none; if this is a state, let `initial` be one like it"
+                f"{self.name}.step returned {render(following)}, {self._describe_step(state, call)}{self._step_location()}; "
+                "it must return the next state alone, or a Refusal that says why there is none. "
+                "If this really is a state, give `initial` the same shape"
             ).about(self._find_operation(call))
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:

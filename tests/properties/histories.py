@@ -1,4 +1,4 @@
-"""Random histories, and the oracle: every order of the operations, tried one by one."""
+"""Random histories, and a brute-force linearizability oracle."""
 
 import random
 from collections.abc import Callable, Sequence
@@ -49,9 +49,9 @@ def random_history(
     pending: float = 0.15,
     wrong: float = 0.2,
 ) -> list[Operation]:
-    """A history of up to `width` clients.  Calls take effect at a random moment of their interval; some answers are wrong.
+    """Generate a history of up to `width` clients.  Calls take effect at a random moment of their interval, and some results are wrong.
 
-    So about half of the histories are linearizable, and the others only nearly fail to be.
+    About half of the histories are linearizable, and the others are near misses.
     """
     clock = count()
     state = specification.initial
@@ -92,7 +92,7 @@ FAILED = object()
 def _take_effect(
     specification: Specification, state: State, function: str, argument: Value, answer: Answer, source: random.Random
 ) -> tuple[State, Value]:
-    """The state after the call, and a result that the specification accepts, found by asking for all it might be."""
+    """Return the state after the call and a legal result, found by drawing results until the specification accepts one."""
     refused: list[Value | object] = []  # often the same few are drawn again
     for _ in range(200):
         result = answer(source, function, argument)
@@ -107,9 +107,9 @@ def _take_effect(
 
 
 def brute_force(specification: Specification, operations: Sequence[Operation], returns: int | None = None) -> bool:
-    """True if some order of all completed and some pending operations is legal.  Remembers where it has been, and knows no trick.
+    """Return True if some order of all completed and some pending operations is legal.  This memoizes, but does not prune.
 
-    With `returns` only the first so many to complete, of each part, must be placed; those that complete later may be.
+    With `returns`, only that many of each part's earliest completions must be placed.  Later ones are optional.
     """
     judged = [one for one in operations if one.outcome is not Outcome.FAIL or specification.evidence_of_failure(one)]
     parts: dict[object, list[Operation]] = {}

@@ -1,4 +1,4 @@
-"""Histories by hand, a row for each operation."""
+"""Build histories by hand, with one row per operation."""
 
 from __future__ import annotations
 

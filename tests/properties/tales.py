@@ -1,4 +1,4 @@
-"""Histories written down by hand: `tale("c1 add 1", "c1 ok", ...)` would be nice, and calls are nearly as short."""
+"""A builder for hand-written histories, and assertions on their verdicts."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ FAIL, INFO, OK = Outcome.FAIL, Outcome.INFO, Outcome.OK
 
 
 class Tale:
-    """Writes a history down, an event each tenth of a second.  Each call of `did` is an operation on its own; `begin` and `end` overlap."""
+    """A history builder with one event every 0.1 s.  `did` adds a whole operation.  Use `begin` and `end` for overlapping ones."""
 
     def __init__(self) -> None:
         self.events: list[Event] = []
@@ -50,21 +50,21 @@ class Tale:
 
 
 def valid(prop: Workload, tale: Tale) -> Verdict:
-    """The verdict, which is valid."""
+    """Assert that the verdict is valid, and return it."""
     verdict = prop.judge(tale.operations)
     assert verdict.status is Status.VALID, (verdict.reason, verdict.evidence)
     return verdict
 
 
 def unknown(prop: Workload, tale: Tale, saying: str) -> None:
-    """It is unknown, and says why."""
+    """Assert that the verdict is unknown, with `saying` in its reason."""
     verdict = prop.judge(tale.operations)
     assert verdict.status is Status.UNKNOWN, (verdict.reason, verdict.evidence)
     assert saying in verdict.reason
 
 
 def invalid(prop: Workload, tale: Tale, kind: str, saying: str = "") -> Evidence:
-    """It is invalid for this reason, in operations that there are, and says so while it runs or at its end."""
+    """Assert that the verdict is invalid with this evidence kind, both offline and online, and return the evidence."""
     verdict = prop.judge(tale.operations)
     assert verdict.evidence is not None, verdict.reason
     assert (verdict.status, verdict.evidence.kind) == (Status.INVALID, kind), (verdict.reason, verdict.evidence)

@@ -92,7 +92,7 @@ def test_cycles_agree_with_the_search() -> None:
     assert min(found.values()) > 100, found
 
 
-def test_cycles_refuse_what_they_cannot_judge() -> None:
+def test_register_cycles_rejects_unsupported_histories() -> None:
     twice = [operation(0, "write", 1, span=(0, 1)), operation(1, "write", 1, span=(2, 3))]
     for history in (twice, [operation(0, "write", None)], [operation(0, "cas", (1, 2))]):
         with pytest.raises(ValueError, match=r"p[01] (write|cas)"):
@@ -139,7 +139,7 @@ def test_causal_past_follows_messages_and_nothing_else() -> None:
         causal_past(graph, ("operation", 0), ("event", 99))
 
 
-def test_the_past_of_several_is_that_of_each() -> None:
+def test_the_past_of_several_nodes_is_the_union_of_their_pasts() -> None:
     graph = history_graph([operation(0, "write", 1, span=(1, 8), process="c1")], TRACE)
     both = causal_past(graph, ("event", 4), ("event", 9))
     assert sorted(number for kind, number in both if kind == "event") == [0, 1, 2, 3, 4, 9]

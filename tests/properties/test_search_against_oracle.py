@@ -1,4 +1,4 @@
-"""The search against every order there is, on random small histories of every specification, crashed operations included."""
+"""Compare the search with brute force on small random histories of every specification, including crashed operations."""
 
 import random
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from killpoint.properties.linearizability.specialized.register import conflict a
 from killpoint.properties.specification import Refusal, State, call_of
 
 HISTORIES = effort(1_500, 20_000)
-"""How many of each kind."""
+"""The number of histories per model."""
 
 
 def register_call(source: random.Random) -> tuple[str, Value]:
@@ -127,12 +127,12 @@ def test_search_agrees_with_every_order(which: str) -> None:
 def assert_first_that_cannot_be_placed(
     specification: Specification, history: list[Operation], placed: list[Operation], stuck: Operation
 ) -> None:
-    """All that completed earlier can be placed, and are; no order places the stuck one too."""
+    """Assert that all earlier completions are placed, and that no order also places the stuck operation."""
     part = [one for one in history if specification.partition(one) == specification.partition(stuck)]
     judged = [one for one in part if one.outcome is not Outcome.FAIL or specification.evidence_of_failure(one)]
     earlier = [one for one in judged if one.completed is not None and one.completed < (stuck.completed or 0)]
     if conflict(specification, judged) is not None:
-        return  # explained by a few operations, of which the stuck one need not be the first of all
+        return  # a specialized checker's conflict need not contain the first bad return
     assert stuck not in placed
     assert all(one in placed for one in earlier)
     assert not brute_force(specification, part, len(earlier) + 1)
@@ -150,7 +150,7 @@ def assert_linearization(specification: Specification, order: "list[Operation] |
 
 @pytest.mark.parametrize("which", ["register", "cas", "mutex"])
 def test_search_agrees_where_most_clients_crash(which: str) -> None:
-    """Longer and wider histories of which half is pending: what the rules about pending operations are for."""
+    """Use longer and wider histories that are half pending, to exercise the pruning of pending operations."""
     specification, invent, answer, _size = SPECIFICATIONS[which]
     source = random.Random(f"crashes {which}")
     found = {True: 0, False: 0}
@@ -166,7 +166,7 @@ def test_search_agrees_where_most_clients_crash(which: str) -> None:
 
 @pytest.mark.parametrize("turn", [1, 3, 50])
 def test_interrupting_the_search_changes_nothing(turn: int) -> None:
-    """Searching in turns of any length finds the same, in the same number of steps."""
+    """The result and the step count do not depend on the length of each turn."""
     specification, invent, answer, size = SPECIFICATIONS["cas"]
     source = random.Random("turns")
     for _ in range(150):
@@ -179,7 +179,7 @@ def test_interrupting_the_search_changes_nothing(turn: int) -> None:
         assert (whole.outcome, whole.steps) == (parted.outcome, parted.steps)
 
 
-def test_forgetful_search_still_finds_the_truth() -> None:
+def test_search_without_a_cache_is_still_correct() -> None:
     """With no memory for failed configurations the search is slower, not wrong."""
     specification, invent, answer, size = SPECIFICATIONS["register"]
     source = random.Random("memory")
@@ -190,7 +190,7 @@ def test_forgetful_search_still_finds_the_truth() -> None:
 
 
 def unique_writes(history: list[Operation]) -> list[Operation]:
-    """The history with every write's value made its own, and reads pointed at some write of what they returned."""
+    """Give each write a unique value, and point each read at one of the writes of its old value."""
     source = random.Random(repr([one.describe() for one in history]))
     values: dict[Value, list[Value]] = {None: [None]}
     renamed = []
@@ -212,7 +212,7 @@ def unique_writes(history: list[Operation]) -> list[Operation]:
 
 @pytest.mark.parametrize("make", [Register, CasRegister])
 def test_zones_agree_with_the_search(make: Callable[[], Register | CasRegister]) -> None:
-    """The log-linear monitor and the search say the same of registers with unique values."""
+    """The zone checker and the search agree on registers with unique values."""
     specification = make()
     source = random.Random("zones")
     found = {True: 0, False: 0}
@@ -232,7 +232,7 @@ def test_zones_agree_with_the_search(make: Callable[[], Register | CasRegister])
     assert min(found.values()) > HISTORIES // 10, found
 
 
-def test_zones_step_aside_where_they_do_not_apply() -> None:
+def test_the_zone_checker_returns_none_when_it_does_not_apply() -> None:
     twice = [operation(0, "write", 1), operation(1, "write", 1, None, (2, 3))]
     assert zones_conflict(Register(), twice) is None
     assert zones_conflict(Register(1), [operation(0, "write", 1)]) is None

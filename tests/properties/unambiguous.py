@@ -1,7 +1,6 @@
-"""Random histories whose values are all different, for every kind of object with a monitor, and an oracle that knows no specification.
+"""Random histories with unique values for every specialized checker, and a brute-force oracle.
 
-The objects here are Python's own lists, sets and numbers, changed in place of a specification's states; the oracle tries one order of
-the operations after the other.  So a mistake in a specification shows as well as one in a monitor or in the search.
+The oracle uses plain Python values instead of the specifications.  So it also catches bugs in a specification.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ WRONG = "cannot be"
 
 @dataclass(frozen=True)
 class Kind:
-    """An object: what its clients call, what a call does to a plain state and returns, and what might be returned instead."""
+    """One type of object: how to generate its calls, apply them to a plain state, and invent wrong results."""
 
     specification: Specification
     invent: Callable[[random.Random, Iterator[int], State], tuple[str, Value]]
@@ -102,7 +101,7 @@ def lie_of_register(source: random.Random, function: str, argument: Value, befor
 
 
 def invent_version(source: random.Random, fresh: Iterator[int], state: State) -> tuple[str, Value]:
-    """Values repeat, as versions do not."""
+    """Generate a call with repeating values.  The versions keep it unambiguous."""
     choice = source.random()
     if choice < 0.25:
         return "cas", (state[1] if choice < 0.15 else source.choice("ab"), source.choice("ab"))
@@ -206,7 +205,7 @@ def act_text(state: State, function: str, argument: Value) -> tuple[State, Value
 
 
 def lie_of_text(source: random.Random, function: str, argument: Value, before: State, after: State) -> Value:
-    """What was there when the call began, some of it, in another order, or with something that was or will be written."""
+    """Invent a wrong result for a get: a stale, partial or reordered value, or one with an extra written string."""
     if function != "get":
         return None
     if after and not isinstance(after[-1], str):
@@ -260,9 +259,9 @@ KINDS = _kinds()
 def history_of(
     kind: Kind, source: random.Random, size: int, *, width: int = 4, pending: float = 0.0, lies: float = 0.1, swaps: int = 0
 ) -> list[Operation]:
-    """A history of up to `width` clients; calls take effect at a random moment of their interval, and some answers are lies.
+    """Generate a history of up to `width` clients.  Calls take effect at a random moment of their interval, and some results are wrong.
 
-    `swaps` times two calls of one function exchange their answers, so that nothing is wrong but the order.
+    `swaps` pairs of calls to the same function exchange their results, so that only the order is wrong.
     """
     fresh, clock = count(1), count()
     state = kind.start
@@ -331,7 +330,7 @@ def _extends(kind: Kind, state: State, rest: tuple[Operation, ...], seen: set[tu
 
 
 def agree(kind: Kind, one: Operation, answer: Value) -> bool:
-    """Whether a call may have returned what it did, where this is the answer."""
+    """Return whether the operation's recorded result matches the true result `answer`."""
     if one.function == "read" and isinstance(kind.specification, GrowSet):
         assert isinstance(one.result, tuple)
         assert isinstance(answer, tuple)

@@ -1,17 +1,15 @@
-"""Long searches go on in compiled code, where numba is installed and the object is small enough: `pip install killpoint[fast]`.
+"""Continue long searches in numba-compiled code, if `killpoint[fast]` is installed and the model has few states.
 
-**The answers are the same.**  The kernel takes the steps of `Search.run`, in the same order, with the same count; so it is the same search
-whoever does it, and verdict, evidence, number of steps and the moment at which a budget is spent do not depend on what is installed.
-It begins anew and takes the steps that were taken already, which it does in less time than moving what was found out.
+**The results are the same.**  The kernel takes the same steps as `Search.run`, in the same order.  So the verdict, the evidence, the step
+count and the point at which a budget runs out do not depend on what is installed.  The kernel restarts the search from the beginning, which
+is faster than copying the Python search's cache.
 
-**Which searches.**  Loading the kernel takes half a second, and some seconds the first time on a machine, so only a search that has taken
-`LONG` steps asks for it.  It needs a *closed* object: all states that its calls lead to are found by trying them, `STATES` of them at most,
-and pure calls never change one.  That holds for registers of few values, locks, small stores and counters, and not where values are all
-different, which the monitors decide.  No more than `BITS` operations may be open at once (pending ones apart).  All others stay in
-Python.  Inside runs of a simulation nobody asks for it: a run should load nothing, and its searches are short.
+**When it is used.**  Loading the kernel takes half a second, or several seconds the first time on a machine.  So only a search that has
+taken `LONG` steps loads it, and simulated runs never do.  The model must be *closed*: its calls reach at most `STATES` states, and pure
+calls never change a state.  This holds for registers with few values, locks, small stores and counters.  At most `BITS` operations may be
+open at once, not counting pending ones.  All other searches stay in Python.
 
-Memory: about 100 bytes per operation and state, 48 per configuration that failed, and with pending operations as many bits again as there
-are of those.
+Memory: about 100 bytes per operation and state, and 48 bytes plus one bit per pending operation for each failed configuration.
 """
 
 from __future__ import annotations
@@ -31,16 +29,16 @@ if TYPE_CHECKING:
 __all__ = ["LONG", "Compiled", "compiled", "load"]
 
 LONG = 200_000
-"""Steps that a search takes before it asks for the kernel: some tenths of a second."""
+"""The number of steps after which a search loads the kernel.  They take a few tenths of a second."""
 
 ROWS = 1 << 14
-"""Entries that tables of failures begin with."""
+"""The initial number of rows in the tables of failed configurations."""
 
 
 def load(name: str) -> Any:
-    """A module that needs numba, by its name relative to this package; None where it cannot be loaded.
+    """Import a module that needs numba, by its name relative to this package.
 
-    That is where numba is not installed, or at odds with the numpy that is, or finds no folder for what it compiles.
+    Return None if numba is missing, is incompatible with the installed numpy, or has no writable cache folder.
     """
     try:
         return import_module(name, __package__)
@@ -51,9 +49,9 @@ def load(name: str) -> Any:
 def compiled(
     specification: Specification, operations: Sequence[Operation], window: Window, goal: int, remembered: int, limits: tuple[int, int]
 ) -> Compiled | None:
-    """This search from its beginning, in compiled code; None if it cannot be, or numba is not installed.
+    """Create a compiled search that starts from the beginning.  Return None if the history does not qualify or numba is missing.
 
-    `operations` are in order of invocation, `window` is theirs; `limits` are those of looking ahead (`FARTHEST`, `WITNESSES`).
+    `operations` are in invocation order, and `window` is built from them.  `limits` are the lookahead limits (`FARTHEST`, `WITNESSES`).
     """
     code = load(".search") if window.returning else None
     if code is None or window.width > code.BITS:
@@ -65,39 +63,39 @@ def compiled(
 
 
 class Compiled:
-    """A search in compiled code: `run` as `Search.run`, and what became of it."""
+    """A compiled search, with the same `run` method as `Search`."""
 
     def __init__(
         self, code: Any, window: Window, steps: Steps, goal: int, remembered: int, limits: tuple[int, int]
     ) -> None:
         self._code = code
-        self._tables = _tables(code, window, steps, goal, limits)
-        self._memory = _memory(code, self._tables, remembered)
+        self._build_tables = _build_tables(code, window, steps, goal, limits)
+        self._memory = _memory(code, self._build_tables, remembered)
 
     @property
     def steps(self) -> int:
-        """How many were taken."""
+        """The number of steps taken so far."""
         return int(self._memory.registers[self._code.STEPS])
 
     def run(self, budget: int) -> bool | None:
-        """Go on for about `budget` steps.  True: a linearization exists.  False: none does.  None: not decided yet."""
+        """Continue for about `budget` steps.  Return whether a linearization exists, or None if that is still undecided."""
         code, begun = self._code, self.steps
         while True:
-            found = code.run(self._tables, self._memory, budget - (self.steps - begun))
+            found = code.run(self._build_tables, self._memory, budget - (self.steps - begun))
             if found == code.PAUSED:
                 return None
             if found == code.DECIDED:
-                return bool(self._memory.registers[code.RANK] >= self._tables.limits[0])
-            self._memory = _roomier(code, self._memory)
+                return bool(self._memory.registers[code.RANK] >= self._build_tables.limits[0])
+            self._memory = _grow_memory(code, self._memory)
 
     def best(self) -> tuple[int, list[int]]:
-        """The return up to which the best order goes, and its choices."""
+        """Return the number of returns that the best order passes, and the operations chosen in it."""
         registers = self._memory.registers
         return int(registers[self._code.BEST_RANK]), self._memory.best[: registers[self._code.BEST_DEPTH]].tolist()
 
 
-def _tables(code: Any, window: Window, steps: Steps, goal: int, limits: tuple[int, int]) -> kernel.Tables:
-    import numpy as np  # noqa: PLC0415  # not without `compiled`
+def _build_tables(code: Any, window: Window, steps: Steps, goal: int, limits: tuple[int, int]) -> kernel.Tables:
+    import numpy as np  # noqa: PLC0415  # only the compiled search needs numpy
 
     def words(values: Sequence[Any], width: int = 0) -> Any:
         return np.array(values, np.int64).reshape((len(values), width) if width else len(values))
@@ -113,8 +111,8 @@ def _tables(code: Any, window: Window, steps: Steps, goal: int, limits: tuple[in
                 may[state, call] = [enables(steps.states[state], steps.calls[call], other) for other in steps.calls]
     count = len(window.returning)
     window.open(count - 1)
-    mutators, mutators_from, mutators_until = _shared(window.mutators)
-    reads, reads_from, reads_until = _shared(window.reads)
+    mutators, mutators_from, mutators_until = _flatten(window.mutators)
+    reads, reads_from, reads_until = _flatten(window.reads)
     returns = np.zeros((count + 1, code.CALLED_FROM + 1), np.int64)
     returns[:count, code.BIT] = window.return_bits
     returns[:count, code.NUMBER] = window.returning
@@ -139,8 +137,8 @@ def _tables(code: Any, window: Window, steps: Steps, goal: int, limits: tuple[in
     return made
 
 
-def _shared(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list[int]]:
-    """The lists one after another, those that are one object only once, and where each begins and ends."""
+def _flatten(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list[int]]:
+    """Concatenate lists, storing consecutive repeats of the same list object once.  Also return each list's start and end offset."""
     flat: list[Any] = []
     begins: list[int] = []
     ends: list[int] = []
@@ -180,8 +178,8 @@ def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.Memory:
     return made
 
 
-def _roomier(code: Any, memory: kernel.Memory) -> kernel.Memory:
-    """The same with twice the room for what is full."""
+def _grow_memory(code: Any, memory: kernel.Memory) -> kernel.Memory:
+    """Return the search memory with each full table doubled in size."""
     import numpy as np  # noqa: PLC0415
 
     if 2 * memory.registers[code.FAILURES] >= len(memory.table):

@@ -1,17 +1,15 @@
-"""The search of `properties/linearizability/search.py`, compiled: the same steps in the same order, about fifteen times as many in a
-second.
+"""A numba version of `linearizability/search.py`.  It takes the same steps in the same order, about fifteen times as fast.
 
-Needs numba, which `pip install killpoint[fast]` brings; only `loader.py` imports this module.  Functions are of the module and cached on
-disk, so that they are compiled once on a machine (some seconds) and then loaded (a fraction of one).
+Only `loader.py` imports this module.  The functions are at module level so that numba can cache them on disk.  Compiling takes several
+seconds once per machine, and loading takes less than one.
 
-A search is a bundle of arrays, `Tables` for what is known from the start and `Memory` for what changes, so that it can be left and
-resumed at any time.  Lists of lists are one array and the places where each list begins.  Configurations that failed are kept in a table
-with open addressing under three words (position and state in one, the placed operations in another, a link to the sets of pending
-operations in the third).  The table is half full at most: `run` returns `FULL` when it wants a larger one.
+A search consists of arrays, so it can be paused and resumed at any time: `Tables` holds the constant data and `Memory` the mutable data.  A
+list of lists is stored as one array plus offsets.  Failed configurations go into an open-addressing hash table with three words per row:
+the rank and state, the mask of placed operations, and a link to the sets of pending operations.  The table is at most half full, and `run`
+returns `FULL` when it must grow.
 
-What is placed is a set of at most `BITS` bits, since integers are signed; sets of pending operations are as many such words as they need.
-
-Nothing here is decided differently from `Search.run` and its helpers, whose names the functions bear; the reasons are told there.
+The mask has at most `BITS` bits, because integers are signed.  A set of pending operations uses as many such words as it needs.  Each
+function mirrors a method of `Search`, whose module explains the algorithm.
 """
 
 from __future__ import annotations
@@ -25,32 +23,41 @@ from numpy.typing import NDArray
 __all__ = ["BITS", "DECIDED", "FULL", "PAUSED", "UNKNOWN", "Memory", "Tables", "grown", "run"]
 
 BITS = 62
-"""Operations in one word."""
+"""The number of operations that one word of a bit set can hold."""
 
 UNKNOWN = -2
-"""Hopes that were not asked for yet."""
+"""Marks an entry of `Memory.hopes` that is not computed yet."""
 
 PAUSED, DECIDED, FULL = 0, 1, 2
-"""Why `run` returned: the budget is spent, there is nothing left to do, or `Memory.table` must grow."""
+"""The results of `run`: the budget is spent, the search has ended, or a table in `Memory` must grow."""
 
 RANK, MASK, STATE, AT, DEPTH, STEPS, BEST_RANK, BEST_DEPTH, SHARED, ROOM, FAILURES, SETS, RESUME = range(13)
-"""Places of `Memory.registers`.  `SHARED` choices of the best path are those of the path at hand; `ROOM` is how many failures may still be
-remembered, `FAILURES` and `SETS` how many entries the table and the list of pending sets have; `RESUME`: a failure waits for room.
+"""Indices into `Memory.registers`.
+
+`SHARED` is the length of the common prefix of the best path and the current path.  `ROOM` is the number of failures that may still be
+cached.  `FAILURES` and `SETS` count the used rows of `table` and `sets`.  `RESUME` is set while a failure waits for a larger table.
 """
 
 BIT, NUMBER, PENDING_CALLED, MUTATORS_FROM, MUTATORS_UNTIL, READS_FROM, READS_UNTIL, CALLED_FROM = range(8)
-"""Places in a row of `Tables.returns`."""
+"""Column indices of `Tables.returns`."""
 
 Words = NDArray[np.int64]
 
 
 class Tables(NamedTuple):
-    """A history as the search sees it; every row of a table has what is said here.
+    """The constant arrays that describe a history and its model.
 
-    By call and state: `following`; by state, call and call: `may`.  `returns`: `BIT` to `CALLED_FROM`, and one more row for the end of the
-    last list.  Their lists: `mutators` (bit, both, earlier, call, number), `reads` (bit, call, number) and `called` (number).
-    `pending`: call, number, and the equal ones that go first, as words.  `operations`, by number: own bit, call.  `calls`: request,
-    whether it is demanding from the start.  `limits`: goal, `FARTHEST`, `WITNESSES`.
+    Attributes:
+        following: The next state, by call and state, or -1 if the call is refused.
+        may: The result of `may_enable`, by state, refused call and other call.
+        returns: One row per return, with the columns `BIT` to `CALLED_FROM`.  An extra row marks the end of the last list.
+        mutators: The open non-pure operations of each return, as (bit, both, earlier, call, number).
+        reads: The open pure operations of each return, as (bit, call, number).
+        called: The numbers of the operations that were invoked since the previous return.
+        pending: For each pending operation, its call, its number, and the bit set of equal operations that must go first.
+        operations: Each operation's bit and call.
+        calls: Each call's request id, and whether it is demanding from the start.
+        limits: The goal, `FARTHEST` and `WITNESSES`.
     """
 
     following: Words
@@ -66,10 +73,18 @@ class Tables(NamedTuple):
 
 
 class Memory(NamedTuple):
-    """What changes: registers, the stack (rank, mask, state, at, number), its sets of pending operations, and all that was found out.
+    """The mutable arrays of a search.
 
-    `demanding` by call, `fitting` by return and state (-1: not known), `hopes` by those and witness (-1: no more, -2: not known), the
-    `table` of failures, and their `sets` of pending operations with a link to the next in the last column.
+    Attributes:
+        registers: The scalar variables.
+        stack: The backtracking frames, as (rank, mask, state, at, number).
+        used: The placed pending operations of each frame.  `used_now` is the current set.
+        best: The choices of the best path.
+        demanding: Whether each call is demanding (see `transitions.py`).
+        fitting: The cached result of `fit`, by return and state, or -1.
+        hopes: The lookahead masks, by return and state.  -1 ends a list, and `UNKNOWN` means not computed.
+        table: The hash table of failed configurations.
+        sets: Their sets of pending operations, as linked lists.  The last column is the link.
     """
 
     registers: Words
@@ -86,7 +101,7 @@ class Memory(NamedTuple):
 
 @njit(cache=True)
 def step(following: Words, demanding: Words, call: int, state: int) -> int:
-    """The next state or -1; a call that is refused once is a demanding one."""
+    """Return the next state, or -1 if the call is refused.  A refusal marks the call as demanding."""
     after = following[call, state]
     if after < 0:
         demanding[call] = 1
@@ -95,7 +110,7 @@ def step(following: Words, demanding: Words, call: int, state: int) -> int:
 
 @njit(cache=True)
 def fit(following: Words, demanding: Words, returns: Words, reads: Words, fitting: Words, rank: int, state: int) -> int:
-    """The bits of the open pure calls that leave this state as it is."""
+    """Return the mask of the open pure calls that are legal in this state."""
     known = fitting[rank, state]
     if known >= 0:
         return known
@@ -109,7 +124,7 @@ def fit(following: Words, demanding: Words, returns: Words, reads: Words, fittin
 
 @njit(cache=True)
 def place_of(table: Words, position: int, mask: int) -> int:
-    """Where this configuration is in the table, or would be."""
+    """Return the hash table row that holds this configuration, or the free row where it belongs."""
     size = table.shape[0]
     mixed = np.uint64(position) * np.uint64(0x9E3779B97F4A7C15) ^ np.uint64(mask) * np.uint64(0xC2B2AE3D27D4EB4F)
     mixed ^= mixed >> np.uint64(29)
@@ -123,7 +138,7 @@ def place_of(table: Words, position: int, mask: int) -> int:
 
 @njit(cache=True)
 def grown(table: Words) -> Words:
-    """The table with twice the room."""
+    """Return a rehashed copy of the table with twice as many rows."""
     larger: Words = np.full((2 * table.shape[0], 3), -1, np.int64)
     for old in range(table.shape[0]):
         if table[old, 0] >= 0:
@@ -135,7 +150,7 @@ def grown(table: Words) -> Words:
 
 @njit(cache=True)
 def is_known(table: Words, sets: Words, now: Words, position: int, mask: int) -> bool:
-    """True if this configuration failed, perhaps with fewer pending operations used up."""
+    """Return True if this configuration has already failed with the same pending operations placed, or with a subset of them."""
     place = place_of(table, position, mask)
     if table[place, 0] < 0:
         return False
@@ -156,7 +171,7 @@ def is_known(table: Words, sets: Words, now: Words, position: int, mask: int) ->
 
 @njit(cache=True)
 def remember(registers: Words, table: Words, sets: Words, now: Words, position: int, mask: int) -> bool:
-    """Note that this configuration failed; False if there is no room for it yet."""
+    """Cache a failed configuration.  Return False if a table must grow first."""
     if registers[ROOM] <= 0:
         return True
     words = now.shape[0]
@@ -179,7 +194,7 @@ def remember(registers: Words, table: Words, sets: Words, now: Words, position: 
 
 @njit(cache=True)
 def hope(tables: Tables, demanding: Words, hopes: Words, rank: int, state: int) -> None:
-    """What the next demanding operations to return need, those that do not fit this state: pairs of masks, -1 after the last."""
+    """Fill `hopes[rank, state]` with a mask pair for each upcoming demanding operation that this state refuses.  -1 ends the list."""
     goal, farthest, witnesses = tables.limits[0], tables.limits[1], tables.limits[2]
     found = looked_at = 0
     for at in range(rank, min(rank + farthest, goal)):
@@ -200,7 +215,10 @@ def hope(tables: Tables, demanding: Words, hopes: Words, rank: int, state: int) 
 
 @njit(cache=True)
 def helpers_of(tables: Tables, rank: int, at: int, number: int, state: int) -> tuple[int, int]:
-    """What may help operation `number`, which returns at `at`; -1 if something may that is not open at `rank`."""
+    """Return the mask pair of the open operations that may enable operation `number`, which returns at rank `at`.
+
+    Return (-1, 0) if an operation that is pending or not yet open at `rank` may enable it.
+    """
     returns, operations = tables.returns, tables.operations
     may = tables.may[state, operations[number, 1]]
     for place in range(returns[rank + 1, CALLED_FROM], returns[at + 1, CALLED_FROM]):
@@ -226,7 +244,7 @@ def helpers_of(tables: Tables, rank: int, at: int, number: int, state: int) -> t
 
 @njit(cache=True)
 def is_hopeless(hopes: Words, rank: int, state: int, mask: int) -> bool:
-    """True if something that returns soon can be seen not to be possible any more."""
+    """Return True if an operation that returns soon can no longer be enabled."""
     for witness in range(hopes.shape[2]):
         care = hopes[rank, state, witness, 0]
         if care < 0:
@@ -238,7 +256,7 @@ def is_hopeless(hopes: Words, rank: int, state: int, mask: int) -> bool:
 
 @njit(cache=True)
 def is_used(used: Words, index: int) -> int:
-    """True if this pending operation is in the set."""
+    """Return 1 if the pending operation `index` is in the bit set, and 0 otherwise."""
     return used[index // BITS] >> (index % BITS) & 1
 
 
@@ -246,7 +264,7 @@ def is_used(used: Words, index: int) -> int:
 def next_pending(
     tables: Tables, demanding: Words, fitting: Words, used: Words, rank: int, mask: int, state: int, start: int
 ) -> tuple[int, int]:
-    """The next pending operation from `start` that is worth placing here, and the state after it; (-1, -1): none is."""
+    """Return the index of the next useful pending operation from `start`, and the state after it.  Return (-1, -1) if there is none."""
     following, pending, mutators, calls = tables.following, tables.pending, tables.mutators, tables.calls
     low, high = tables.returns[rank, MUTATORS_FROM], tables.returns[rank, MUTATORS_UNTIL]
     asked = False
@@ -265,7 +283,7 @@ def next_pending(
         for place in range(low, high):
             if not mask & mutators[place, 0]:
                 other = mutators[place, 3]
-                # All are asked the first time, since that is what makes calls demanding.
+                # Call `step` for every operation the first time, because it marks calls as demanding, as in Python.
                 result = following[other, state] if asked else step(following, demanding, other, state)
                 if result == after and calls[other, 0] == calls[call, 0]:
                     twin = True
@@ -279,7 +297,7 @@ def next_pending(
 def needed(
     tables: Tables, demanding: Words, fitting: Words, used: Words, rank: int, mask: int, before: int, after: int, taken: int
 ) -> bool:
-    """True if some enabled call behaves differently in state `after` than in state `before`."""
+    """Return True if some enabled call behaves differently in state `after` than in state `before`."""
     following, returns = tables.following, tables.returns
     if fit(following, demanding, returns, tables.reads, fitting, rank, after) & ~mask:
         return True
@@ -294,14 +312,14 @@ def needed(
 
 @njit(cache=True)
 def differs(following: Words, demanding: Words, call: int, before: int, after: int) -> bool:
-    """True if the call is possible in `after` and does not lead where it leads from `before`."""
+    """Return True if the call is legal in `after`, and its result there differs from its result in `before`."""
     result = step(following, demanding, call, after)
     return result >= 0 and result != step(following, demanding, call, before)
 
 
 @njit(cache=True)
 def note_best(registers: Words, stack: Words, best: Words, rank: int, depth: int) -> None:
-    """Keep the path at hand, of which `SHARED` choices are kept already."""
+    """Save the current path as the best one.  Its first `SHARED` choices are already saved."""
     for place in range(registers[SHARED], depth):
         best[place] = stack[place, 4]
     registers[SHARED] = registers[BEST_DEPTH] = depth
@@ -310,7 +328,7 @@ def note_best(registers: Words, stack: Words, best: Words, rank: int, depth: int
 
 @njit(cache=True)
 def run(tables: Tables, memory: Memory, budget: int) -> int:
-    """Go on for about `budget` steps, and say why it returned; see `Search.run`."""
+    """Continue for about `budget` steps, like `Search.run`.  Return `PAUSED`, `DECIDED` or `FULL`."""
     registers, stack, used, now = memory.registers, memory.stack, memory.used, memory.used_now
     demanding, fitting, hopes, table, sets = memory.demanding, memory.fitting, memory.hopes, memory.table, memory.sets
     following, returns, mutators, reads = tables.following, tables.returns, tables.mutators, tables.reads

@@ -1,9 +1,7 @@
-"""The sweeps of the monitors of stacks and priority queues, compiled: for histories of hundreds of thousands of operations.
+"""numba versions of the stack and priority queue checkers, for histories with hundreds of thousands of operations.
 
-Needs numba (`pip install killpoint[fast]`).  The algorithms are those of `properties/linearizability/specialized/stack.py` with
-`properties/linearizability/specialized/interval_trees.py`, and of `properties/linearizability/specialized/priority_queue.py`, where the
-reasons are; `first_disappointed` is even the same function.  What remains in Python is to take the times out of the operations
-(`properties/linearizability/specialized/value_intervals.py`), which costs more than all that is done with them here.
+`specialized/stack.py`, `specialized/interval_trees.py` and `specialized/priority_queue.py` explain the algorithms.  Extracting the times
+from the operations (`specialized/value_intervals.py`) stays in Python, and takes longer than these sweeps.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ _first_disappointed: Any = njit(cache=True)(priorities.first_disappointed)
 
 
 def disappointed(lives: Lifetimes, ranks: Sequence[int]) -> int:
-    """As in `properties/linearizability/specialized/priority_queue.py`, which is asked where numbers are too great."""
+    """Run the function of the same name in `priority_queue.py` in compiled code, unless the ranks are too large for 64 bits."""
     try:
         numbers = np.asarray(ranks, np.int64)
     except OverflowError:
@@ -50,17 +48,17 @@ def disappointed(lives: Lifetimes, ranks: Sequence[int]) -> int:
 
 
 def held_values(lives: Lifetimes) -> list[int]:
-    """The places of the values that cannot be taken off a stack."""
+    """Return the indices of the values that the stack algorithm cannot eliminate."""
     called, begins, ends = np.asarray(lives.put_called), np.asarray(lives.put_returned), _ends(lives)
     (nested,) = np.nonzero(begins < ends)
     popped = nested[nested < len(lives.takes)]
-    marks = _held(called[nested], begins[nested], ends[popped], np.asarray(lives.take_returned)[popped], lives.last)
+    marks = _find_stuck_values(called[nested], begins[nested], ends[popped], np.asarray(lives.take_returned)[popped], lives.last)
     held: list[int] = nested[marks].tolist()
     return held
 
 
 def all_found_empty(lives: Lifetimes) -> bool:
-    """True if each of the findings spans a moment at which no value was certainly inside."""
+    """Return True if each removal that found the container empty spans a moment at which no value was certainly inside."""
     if not lives.empties:
         return True
     begins, ends = np.asarray(lives.put_returned), _ends(lives)
@@ -71,13 +69,16 @@ def all_found_empty(lives: Lifetimes) -> bool:
 
 
 def _ends(lives: Lifetimes) -> Words:
-    """As `Lifetimes.ends`."""
+    """Return `Lifetimes.ends` as a numpy array."""
     return np.concatenate([np.asarray(lives.take_called), np.full(lives.staying, lives.last + 1)])
 
 
 @njit(cache=True)
-def _held(push_called: Words, push_returned: Words, pop_called: Words, pop_returned: Words, last: int) -> NDArray[np.bool_]:
-    """Which values cannot be taken away; the last ones, of which there are no pops, stay.  All pops begin after the push returned."""
+def _find_stuck_values(push_called: Words, push_returned: Words, pop_called: Words, pop_returned: Words, last: int) -> NDArray[np.bool_]:
+    """Return a mask of the values that cannot be eliminated.
+
+    The values after the last pop entry are never popped.  Each pop must be called after its push returned.
+    """
     count, popped = len(push_called), len(pop_called)
     slots, end = _slots(push_called, push_returned, pop_called, pop_returned, last)
     lows, highs = np.full(2 * count, end, np.int64), np.full(2 * count, end, np.int64)
@@ -94,7 +95,7 @@ def _held(push_called: Words, push_returned: Words, pop_called: Words, pop_retur
             break
         at = until[moment]
         while at:
-            at = _before(ends, at, moment)
+            at = _take_containing(ends, at, moment)
             if at < 0:
                 break
             value = order[at] % count
@@ -107,7 +108,7 @@ def _held(push_called: Words, push_returned: Words, pop_called: Words, pop_retur
 
 @njit(cache=True)
 def _slots(push_called: Words, push_returned: Words, pop_called: Words, pop_returned: Words, last: int) -> tuple[Words, int]:
-    """The slot of each event, and the one after all others."""
+    """Return the slot of each event, and the number of slots."""
     kinds, slots = np.zeros(last + 1, np.uint8), np.zeros(last + 1, np.int64)
     for value in range(len(push_called)):
         kinds[push_called[value]], kinds[push_returned[value]] = 1, 2
@@ -128,7 +129,7 @@ def _slots(push_called: Words, push_returned: Words, pop_called: Words, pop_retu
 
 @njit(cache=True)
 def _coverage(highs: Words, lows: Words, size: int) -> tuple[Words, Words]:
-    """The trees of `Coverage`: moments after `highs` and before `lows` are covered."""
+    """Build the arrays of the coverage tree in `interval_trees.py`.  Each value covers the moments strictly between `highs` and `lows`."""
     leaves = 1
     while leaves < size + 2:
         leaves *= 2
@@ -148,7 +149,7 @@ def _coverage(highs: Words, lows: Words, size: int) -> tuple[Words, Words]:
 
 @njit(cache=True)
 def _spans(lows: Words, highs: Words, size: int) -> tuple[Words, Words, Words]:
-    """The operations by their beginnings, the tree of `Spans`, and how many begin at each moment or before it."""
+    """Build the arrays of `Spans`: the intervals sorted by start, the tree of their ends, and the count of starts up to each moment."""
     order = np.argsort(lows, kind="mergesort")
     leaves = 1
     while leaves < len(order):
@@ -166,7 +167,7 @@ def _spans(lows: Words, highs: Words, size: int) -> tuple[Words, Words, Words]:
 
 @njit(cache=True)
 def _drop(least: Words, added: Words, low: int, high: int) -> None:
-    """As `Coverage.drop`."""
+    """Remove one interval from the coverage tree, like its `drop` method."""
     leaves = len(least) // 2
     left, right = low + leaves, high + leaves + 2
     while left ^ right ^ 1:
@@ -188,7 +189,7 @@ def _drop(least: Words, added: Words, low: int, high: int) -> None:
 
 @njit(cache=True)
 def _free(least: Words, added: Words) -> int:
-    """As `Coverage.free`."""
+    """Return an uncovered moment that was not returned before, or -1, like the coverage tree's `free` method."""
     leaves = len(least) // 2
     if least[1]:
         return -1
@@ -208,8 +209,8 @@ def _free(least: Words, added: Words) -> int:
 
 
 @njit(cache=True)
-def _before(ends: Words, count: int, moment: int) -> int:
-    """The last of the first `count` operations that holds this moment and was not taken, which takes it; -1: there is none."""
+def _take_containing(ends: Words, count: int, moment: int) -> int:
+    """Remove the last of the first `count` intervals that contains `moment`, and return its position.  Return -1 if there is none."""
     leaves = len(ends) // 2
     node = leaves + count - 1
     while ends[node] < moment:

@@ -1,14 +1,13 @@
-"""Log-linear monitors: histories that need no search.
+"""Specialized checkers that decide common histories in O(n log n), without the general search.
 
-Deciding linearizability is NP-complete, but not where all values are different: then who took what is known, and what remains is a
-question of intervals.  Each module here decides one kind of object, says in its docstring why that is right and what it costs, and is
-compared with the search and with all orders in `tests/properties`.  `conflict` picks the one for a specification.
+Deciding linearizability is NP-complete in general.  But if all written values are unique, each read identifies its write, and only interval
+comparisons remain.  Each module here handles one model and documents its proof and cost.  The tests compare each with the search and with
+brute force.
 
-Besides a verdict a monitor gives reasons: a few operations that cannot be linearized by themselves, so that the search, which can explain
-itself, refutes those.
+A checker reports a violation as a few operations that cannot be linearized by themselves.  The search then refutes and explains those.  So
+all violations are worded in one place, and the search cross-checks the checker.
 
-A specification of somebody's own that inherits from one of ours is another object as soon as it says otherwise what a step does, so then no
-monitor applies (see `specification.overridden`).
+No checker applies to a subclass that changes a built-in model's behavior (see `specification.overridden`).
 """
 
 from __future__ import annotations
@@ -20,9 +19,9 @@ from msgspec.structs import replace
 
 from ...history import Operation
 from ...models.counter import Counter
+from ...models.fifo_checker import FifoQueue, PriorityQueue, Stack
 from ...models.independent import Independent, operations_by_key
 from ...models.kv import KeyValue
-from ...models.queues import FifoQueue, PriorityQueue, Stack
 from ...models.registers import CasRegister, MultiRegister, Register
 from ...models.sets import GrowSet, Set
 from ...models.unordered_queue import UnorderedQueue
@@ -30,17 +29,17 @@ from ...models.versioned_register import VersionedRegister
 from ...specification import Specification, overridden
 from ..compiled.loader import load
 from ..search import Deepest
-from . import cas_register as chains
-from . import counter as counting
-from . import fifo_queue as queues
-from . import grow_set as growing
-from . import kv as stores
-from . import multi_register as snapshots
-from . import priority_queue as priorities
+from . import cas_register as cas_checker
+from . import counter as counter_checker
+from . import fifo_queue as fifo_checker
+from . import grow_set as grow_set_checker
+from . import kv as kv_checker
+from . import multi_register as multi_register_checker
+from . import priority_queue as priority_checker
 from . import sets
-from . import stack as stacks
-from . import unordered_queue as bags
-from . import versioned_register as versions
+from . import stack as stack_checker
+from . import unordered_queue as unordered_checker
+from . import versioned_register as versioned_checker
 from .register import conflict as zones_conflict
 from .result import NONE, Conflict
 from .unwritten_values import unheard
@@ -51,7 +50,7 @@ Decide: TypeAlias = Callable[..., "Conflict | None"]
 
 
 class Method(NamedTuple):
-    """How one kind of object is decided, and what that is called; `sweeps` if it can be given the module of that name, too."""
+    """A specialized checker: its model class, its description and its function.  `sweeps` means that it also accepts compiled sweeps."""
 
     kind: type[Specification]
     name: str
@@ -59,43 +58,45 @@ class Method(NamedTuple):
     sweeps: bool = False
 
 
-def _register(specification: Register | CasRegister, operations: Sequence[Operation]) -> Conflict | None:
+def _check_register(specification: Register | CasRegister, operations: Sequence[Operation]) -> Conflict | None:
     found = zones_conflict(specification, operations)
     if found is None and isinstance(specification, CasRegister):
-        return chains.conflict(specification, operations)
+        return cas_checker.conflict(specification, operations)
     return found
 
 
 METHODS = (
-    Method(Register, "by zones", _register),
-    Method(CasRegister, "by zones", _register),
-    Method(FifoQueue, "by pairs of enqueue and dequeue", queues.conflict),
-    Method(UnorderedQueue, "by the three patterns of a queue without order", bags.conflict),
-    Method(Stack, "by taking away outermost values", stacks.conflict, sweeps=True),
-    Method(PriorityQueue, "by priorities", priorities.conflict, sweeps=True),
+    Method(Register, "by zones", _check_register),
+    Method(CasRegister, "by zones", _check_register),
+    Method(FifoQueue, "by pairs of enqueue and dequeue", fifo_checker.conflict),
+    Method(UnorderedQueue, "by the three patterns of a queue without order", unordered_checker.conflict),
+    Method(Stack, "by taking away outermost values", stack_checker.conflict, sweeps=True),
+    Method(PriorityQueue, "by priorities", priority_checker.conflict, sweeps=True),
     Method(Set, "by the life of each element", sets.conflict),
-    Method(GrowSet, "by the chain of reads", growing.conflict),
-    Method(Counter, "by counting", counting.conflict),
-    Method(KeyValue, "by the chains of values", stores.conflict),
-    Method(MultiRegister, "by values that nobody wrote", snapshots.conflict),
-    Method(VersionedRegister, "by versions", versions.conflict),
+    Method(GrowSet, "by the chain of reads", grow_set_checker.conflict),
+    Method(Counter, "by counting", counter_checker.conflict),
+    Method(KeyValue, "by the chains of values", kv_checker.conflict),
+    Method(MultiRegister, "by values that nobody wrote", multi_register_checker.conflict),
+    Method(VersionedRegister, "by versions", versioned_checker.conflict),
 )
 
 MANY = 200_000
-"""Operations from which on it pays to load compiled code."""
+"""The number of operations above which loading compiled code pays off."""
 
 
 def conflict(specification: Specification, operations: Sequence[Operation], *, fast: bool = False) -> Conflict | None:
-    """What the monitor for this specification says: a conflict, one without operations, or None if there is none or it cannot tell.
+    """Run the specialized checker for this specification.  Cost: O(n log n) in most cases.
 
-    `operations` may be those of all parts of the object, which the monitor tells apart, or of one.  None of them failed, except those that
-    the specification takes as evidence.  `fast` lets long histories be judged in compiled code, where that is installed: the answer is
-    the same.
+    Args:
+        specification: The sequential model.
+        operations: The operations of one part or of all parts, without the failed ones that observed nothing.
+        fast: Check long histories in compiled code if numba is installed.  The result is the same.
 
-    Cost: O(n log n), see the modules.
+    Returns:
+        A conflict if the history is not linearizable, `NONE` if it is, or None if no checker can decide it.
     """
     if type(specification) is Independent:
-        return _by_key(specification, operations, fast=fast)
+        return _check_each_key(specification, operations, fast=fast)
     chosen = _choose(specification)
     if chosen is None:
         return None
@@ -104,23 +105,23 @@ def conflict(specification: Specification, operations: Sequence[Operation], *, f
     return unheard(specification, operations) if found is None else found
 
 
-def _by_key(specification: Independent, operations: Sequence[Operation], *, fast: bool) -> Conflict | None:
-    """The first conflict among the operations of one key, in terms of all keys; None at the first key whose monitor cannot tell."""
+def _check_each_key(specification: Independent, operations: Sequence[Operation], *, fast: bool) -> Conflict | None:
+    """Check each key separately, and return the first conflict.  Return None at the first key that cannot be decided."""
     for members in operations_by_key(specification.name, operations).values():
         found = conflict(specification.each, members, fast=fast)
         if found is None:
             return None
         if found.operations:
-            return _of_all_keys(found, operations)
+            return _restore_keys(found, operations)
     return NONE
 
 
-def _of_all_keys(found: Conflict, operations: Sequence[Operation]) -> Conflict:
-    """The conflict, in terms of the operations as they name their key; of the beginning of a history, as they were known then."""
+def _restore_keys(found: Conflict, operations: Sequence[Operation]) -> Conflict:
+    """Restore the keys in a single key's conflict.  Operations that the conflict shows as pending stay pending."""
     wanted = {one.id for one in found.operations}
     outer = {one.id: one for one in operations if one.id in wanted}
 
-    def named(one: Operation) -> Operation:
+    def with_key(one: Operation) -> Operation:
         whole = outer[one.id]
         if one.completed == whole.completed:
             return whole
@@ -128,14 +129,14 @@ def _of_all_keys(found: Conflict, operations: Sequence[Operation]) -> Conflict:
 
     deepest = found.deepest
     if deepest is not None:
-        placed, candidates = [*map(named, deepest.placed)], [*map(named, deepest.candidates)]
+        placed, candidates = [*map(with_key, deepest.placed)], [*map(with_key, deepest.candidates)]
         deepest = Deepest(placed, deepest.state, candidates[0], candidates)
     other = None if found.specification is None else Independent(found.specification)
-    return found._replace(operations=tuple(map(named, found.operations)), specification=other, deepest=deepest)
+    return found._replace(operations=tuple(map(with_key, found.operations)), specification=other, deepest=deepest)
 
 
 def method(specification: Specification) -> str:
-    """How the monitor for this specification decides, in a few words that follow "decided"."""
+    """Describe the specialized checker for this specification, as in "by zones".  Return an empty string if there is none."""
     if type(specification) is Independent:
         return method(specification.each)
     chosen = _choose(specification)

@@ -1,46 +1,43 @@
-"""Registers with compare-and-sets whose new values are all different: linearizable or not in O(n log n).
+"""Check a compare-and-set (cas) register with unique written values in O(n log n).
 
-A compare-and-set that succeeded from u to v takes effect while the register holds u and leaves v there.  If every value is written at
-most once, by a write or by a compare-and-set, then u is held during one stretch of time only, and v from the end of that stretch on.  So
-values form **chains**, which begin with a write or with the initial value: write(a), reads of a, cas(a, b), reads of b, cas(b, c), ...
-The register holds the values of a chain one directly after another, and nothing else meanwhile.
+A successful cas(u, v) takes effect while the register holds u.  If each value is written at most once, u is held for one contiguous period,
+and v directly after it.  So the values form **chains** that start with a write or the initial value: write(a), reads of a, cas(a, b), reads
+of b, cas(b, c), and so on.  Each of these groups is a *segment* of the chain.
 
-**When it is linearizable.**  Call write, reads, cas, reads, ... the segments of a chain.  It is, if and only if
+**The condition.**  The history is linearizable if and only if:
 
-1. every value that was read or expected is the initial one or was written, no value was replaced by two successful compare-and-sets,
-   and every chain has a beginning (there is no cycle);
-2. within a chain no operation returned before one of an earlier segment was called;
-3. the chains, taken as whole, pass the test of `zones`: with f the first return in a chain and s the last call, no two forward
-   zones [f, s] overlap, and none contains a backward zone [s, f].
+1. Every value that was read or expected is initial or was written, no value was replaced by two successful cas operations, and the cas
+operations form no cycle.
+2. Within a chain, no operation returned before an operation of an earlier segment was called.
+3. The chains pass the zone test of `register.py`.  With f the first return in a chain and s its last call, no two forward zones [f, s]
+overlap, and none contains a backward zone [s, f].
 
-*Necessary.*  1 and 2 are what was just said.  Chains do not interleave, so of two chains one comes before the other entirely; A can come
-before B only if no operation of B returned before one of A was called, that is, unless f(B) < s(A).  Two zones as in 3 have
-f(A) < s(B) and f(B) < s(A), which leaves no order.
+*Necessity.*  1 and 2 follow from the above.  Chains do not interleave, so one of any two comes entirely first.  A can precede B only if not
+f(B) < s(A).  Two zones that violate 3 have both f(A) < s(B) and f(B) < s(A), which allows neither order.
 
-*Sufficient.*  Write A -> B where f(A) < s(B): A must come first.  Two chains with A -> B and B -> A are excluded by 3: if both are
-forward they overlap, if one is it contains the other, and if both are backward then f(A) < s(B) <= f(B) < s(A) <= f(A).  Nor is there a
-longer cycle.  If A -> B and C -> D then A -> D or C -> B (else s(D) <= f(A) < s(B) <= f(C) < s(D)).  Take a shortest cycle
-A -> B -> C -> ... -> A.  If it has four chains or more, A -> B and C -> D give A -> D, which makes a shorter cycle, or C -> B, which
-makes one of two with B -> C.  If it has three, A -> B and C -> A give C -> B, so one of two, or A -> A; likewise B -> B and C -> C.  Then
-A -> B and C -> C give A -> C, so one of two with C -> A, or C -> B, with B -> C.
+*Sufficiency.*  Write A -> B if f(A) < s(B), meaning that A must come first.  Condition 3 excludes A -> B together with B -> A: two forward
+zones would overlap, a forward zone would contain a backward one, and two backward zones would give f(A) < s(B) <= f(B) < s(A) <= f(A).
 
-So the chains have an order that respects ->.  In it, with segments in their order and the reads of one segment in the order of their
-calls, no operation returned before one that precedes it was called: within a segment by that order, within a chain by 2, between
-chains because A precedes B only if not B -> A.  An order of the completed and observed operations in which each respects real time with
-each is a linearization, and by construction it explains every result.
+There is no longer cycle either.  A -> B and C -> D imply A -> D or C -> B, because otherwise s(D) <= f(A) < s(B) <= f(C) < s(D).  Take a
+shortest cycle A -> B -> C -> ... -> A.  If it has four or more chains, A -> B and C -> D give A -> D, which shortens it, or C -> B, a
+2-cycle.  If it has three, A -> B and C -> A give the 2-cycle C -> B or the loop A -> A, and likewise B -> B and C -> C.  Then A -> B and C
+-> C give A -> C or C -> B, and each closes a 2-cycle.
 
-**What nobody knows.**  A pending read says nothing.  A pending write or compare-and-set whose value nobody observed (read, or replaced)
-can be left out of any linearization, since between it and the next change nothing succeeds that depends on it.  One whose value was
-observed happened, as nobody else wrote that value, and returns never; then a compare-and-set also observed the value it replaced.  So
-these are exact.  Compare-and-sets that **failed** and count as evidence are looked at by nobody here: a violation without them is one with
-them, but where there is none the search has to decide.
+So the chains can be sorted topologically.  Keep the segments of each chain in order, and sort the reads of a segment by call.  The result
+respects real time: within a segment by that sorting, within a chain by 2, and between chains by the topological order.  By construction it
+explains every result.
 
-A violation is put into the words of a few operations: the part of the chain between those that exclude each other, with what leads to
-it, or, where that is long, checked against a register that holds what precedes that part.  Of two chains that exclude each other the
-whole beginnings are needed, up to the operations that do.  Cost: O(n log n), for sorting chains; one pass and a few dictionaries
-otherwise.
+**Unknown and failed operations.**  A pending read is ignored.  A pending write or cas whose value was never read or replaced can be left
+out, because no successful operation depends on it.  If its value was observed, it took effect and is treated as never returning.  Such a
+cas also observes the value that it replaced.  Both rules are exact.  Failed cas operations that count as observations are ignored.  A
+violation without them is still a violation, but otherwise the search must decide.
 
-This algorithm is ours, an extension of Gibbons & Korach 1997; guarded by differential tests against the search and against all orders.
+A conflict contains the chain between the contradicting operations, and the operations that lead to it.  If there are many of those, a
+register with the appropriate initial value replaces them.  A conflict between two chains needs both chains up to the contradicting
+operations.
+
+Cost: O(n log n) to sort the chains, and otherwise linear.  The algorithm is Killpoint's extension of Gibbons & Korach 1997.  Differential
+tests compare it with the search and with brute force.
 """
 
 from __future__ import annotations
@@ -56,15 +53,15 @@ from .unwritten_values import unwritten
 __all__ = ["conflict"]
 
 SHORT = 32
-"""How many operations may lead to those that exclude each other and are told with them; more are told by what they left."""
+"""The longest chain prefix that a conflict includes.  A longer one is replaced by the value that it leaves in the register."""
 
-TOLD = 3
-"""How many compare-and-sets that go in a circle are named."""
+MAX_NAMED = 3
+"""The most cas operations that a message names."""
 
 
 def conflict(specification: CasRegister, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if values are written twice or failures count."""
-    makers: dict[Value, Operation] = {}
+    """Return the first conflict, or `NONE`.  Return None if values repeat, or if failed cas operations leave the result open."""
+    writers: dict[Value, Operation] = {}
     swaps: list[Operation] = []
     pending: list[Value] = []
     first: dict[Value, int] = {}
@@ -99,38 +96,38 @@ def conflict(specification: CasRegister, operations: Sequence[Operation]) -> Con
                 swaps.append(operation)
         elif function != "write":
             return None
-        if value in makers:
+        if value in writers:
             return None
-        makers[value] = operation
+        writers[value] = operation
         if end is None:
             pending.append(value)
-    if specification.initial_value in makers:
+    if specification.initial_value in writers:
         return None
-    swaps += _settle(makers, pending, first, swaps)
-    chains = _Chains(specification, operations, makers, first, last)
+    swaps += _resolve_pending(writers, pending, first, swaps)
+    chains = _Chains(specification, operations, writers, first, last)
     found = chains.link(swaps) or chains.walk() or chains.clash()
     return found or (None if failures else NONE)
 
 
-def _settle(
-    makers: dict[Value, Operation], pending: Sequence[Value], first: dict[Value, int], swaps: Sequence[Operation]
+def _resolve_pending(
+    writers: dict[Value, Operation], pending: Sequence[Value], first: dict[Value, int], swaps: Sequence[Operation]
 ) -> list[Operation]:
-    """Take out the pending ones whose value nobody observed; the compare-and-sets among the others."""
+    """Remove from `writers` each pending operation whose value was never observed.  Return the pending cas operations that remain."""
     if not pending:
         return []
     happened = []
-    waiting = {value: makers.pop(value) for value in pending}
+    waiting = {value: writers.pop(value) for value in pending}
     seen = [value for value in pending if value in first]
     seen += [value for value in (_pair(swap)[0] for swap in swaps) if value in waiting]
     while seen:
         value = seen.pop()
-        maker = waiting.pop(value, None)
-        if maker is None:
+        writer = waiting.pop(value, None)
+        if writer is None:
             continue
-        makers[value] = maker
-        if maker.function == "cas":
-            happened.append(maker)
-            seen.append(_pair(maker)[0])
+        writers[value] = writer
+        if writer.function == "cas":
+            happened.append(writer)
+            seen.append(_pair(writer)[0])
     return happened
 
 
@@ -139,80 +136,80 @@ def _pair(swap: Operation) -> tuple[Value, Value]:
     return swap.argument[0], swap.argument[1]
 
 
-def _listed(swaps: Sequence[Operation]) -> str:
-    """Compare-and-sets by name: those that exclude each other need not all be among the operations that are shown."""
-    named = [f"cas({render(swap.argument)}) of {swap.who}" for swap in swaps[:TOLD]]
-    named += [f"{len(swaps) - TOLD} more"] if len(swaps) > TOLD else []
+def _name_swaps(swaps: Sequence[Operation]) -> str:
+    """Name some cas operations for a message.  The evidence table may not show all of them."""
+    named = [f"cas({render(swap.argument)}) of {swap.who}" for swap in swaps[:MAX_NAMED]]
+    named += [f"{len(swaps) - MAX_NAMED} more"] if len(swaps) > MAX_NAMED else []
     return " and ".join(filter(None, (", ".join(named[:-1]), named[-1])))
 
 
 class _Chains:
-    """Values, what made them, and what replaced them."""
+    """The chains of a history.  `writers` maps each value to the operation that wrote it, and `after` to the cas that replaced it."""
 
     def __init__(
         self,
         specification: CasRegister,
         operations: Sequence[Operation],
-        makers: dict[Value, Operation],
+        writers: dict[Value, Operation],
         first: dict[Value, int],
         last: dict[Value, int],
     ) -> None:
         self.specification = specification
         self.operations = operations
-        self.makers = makers
+        self.writers = writers
         self.first = first
         self.last = last
         self.after: dict[Value, Operation] = {}
         self.zones = Zones()
 
     def link(self, swaps: Sequence[Operation]) -> Conflict | None:
-        """Find what replaced each value; a conflict if two did, or if a value that was read or expected was never there."""
-        after, makers, initial = self.after, self.makers, self.specification.initial_value
+        """Link each value to the cas that replaced it.  Return a conflict if two did, or if an observed value was never written."""
+        after, writers, initial = self.after, self.writers, self.specification.initial_value
         for swap in swaps:
             argument = swap.argument
             assert isinstance(argument, tuple)
             source = argument[0]
             if source in after:
-                circle = self._circle(source)
-                if circle:
-                    return self._around(circle)
+                cycle_values = self._find_cycle(source)
+                if cycle_values:
+                    return self._cycle_conflict(cycle_values)
                 both = [after[source], swap]
-                why = f"{_listed(both)} replaced {render(source)}, which was written only once"
+                why = f"{_name_swaps(both)} replaced {render(source)}, which was written only once"
                 if source == initial:
-                    why = f"{_listed(both)} replaced {render(source)}, which was there in the beginning only"
-                elif source not in makers:
+                    why = f"{_name_swaps(both)} replaced {render(source)}, which was there in the beginning only"
+                elif source not in writers:
                     why = f"{NEVER_WRITTEN} {render(source)}"
-                return self._conflict([*both, *(one for each in both for one in self._witnesses(_pair(each)[1]))], why, source)
+                return self._conflict([*both, *(one for each in both for one in self._proof_of_effect(_pair(each)[1]))], why, source)
             after[source] = swap
         for value in (*self.first, *after):
-            if value not in makers and value != initial:
-                found = [self._reads(value)[0]] if value in self.first else [after[value], *self._witnesses(_pair(after[value])[1])]
+            if value not in writers and value != initial:
+                found = [self._reads(value)[0]] if value in self.first else [after[value], *self._proof_of_effect(_pair(after[value])[1])]
                 return unwritten(self.specification, self.operations, value, *found)
         return None
 
     def walk(self) -> Conflict | None:
-        """Walk along every chain; a conflict if its operations are in the wrong order, or if there is one without a beginning."""
-        makers, first, last, after = self.makers, self.first, self.last, self.after
+        """Compute each chain's zone.  Return a conflict if a chain contradicts real time or is a cycle."""
+        writers, first, last, after = self.writers, self.first, self.last, self.after
         zones = self.zones
         returns, calls, values = zones.first.append, zones.last.append, zones.values.append
-        heads = [value for value, maker in makers.items() if maker.function == "write"]
+        heads = [value for value, writer in writers.items() if writer.function == "write"]
         initial = self.specification.initial_value
         reached = len(heads)
         for head in [initial, *heads]:
-            maker = makers.get(head)
-            if maker is None:
+            writer = writers.get(head)
+            if writer is None:
                 if head not in first and head not in after:
                     continue
                 earliest = latest = -1
             else:
-                latest = maker.invoked
-                end = maker.completed
+                latest = writer.invoked
+                end = writer.completed
                 earliest = NEVER if end is None else end
             value = head
             while True:
                 if value in first:
                     if first[value] < latest:
-                        return self._disorder(head, value, reading=True)
+                        return self._order_conflict(head, value, reading=True)
                     if first[value] < earliest:
                         earliest = first[value]
                     if last[value] > latest:
@@ -221,11 +218,11 @@ class _Chains:
                 if swap is None:
                     break
                 reached += 1
-                value = swap.argument[1]  # type: ignore[index]  # link has looked at it
+                value = swap.argument[1]  # type: ignore[index]  # checked to be a pair
                 end = swap.completed
                 if end is not None:
                     if end < latest:
-                        return self._disorder(head, value, reading=False)
+                        return self._order_conflict(head, value, reading=False)
                     if end < earliest:
                         earliest = end
                 if swap.invoked > latest:
@@ -233,25 +230,27 @@ class _Chains:
             returns(earliest)
             calls(latest)
             values(head)
-        return None if reached == len(makers) else self._cycle(heads)
+        return None if reached == len(writers) else self._unreachable_conflict(heads)
 
     def clash(self) -> Conflict | None:
-        """A conflict if two chains exclude each other."""
+        """Return a conflict if the zones of two chains exclude each other."""
         found = overlap(self.zones)
         if found is None:
             return None
         left, right, why = found
         initial = self.specification.initial_value
-        return self._conflict([*self._beginning(left), *self._beginning(right)], why, initial)
+        return self._conflict([*self._chain_prefix(left), *self._chain_prefix(right)], why, initial)
 
-    # Few operations that say why
+    # Building small conflicts
 
     def _conflict(self, operations: Sequence[Operation], why: str, initial: Value) -> Conflict:
-        """These operations, when the register holds `initial`, with what leads there if that is short."""
+        """Build a conflict of operations that start with the register holding `initial`.  Include the writes that lead there if they are
+        few.
+        """
         before: list[Operation] = []
         value = initial
-        while value != self.specification.initial_value and value in self.makers and len(before) <= SHORT:
-            before.append(self.makers[value])
+        while value != self.specification.initial_value and value in self.writers and len(before) <= SHORT:
+            before.append(self.writers[value])
             value = self.specification.initial_value if before[-1].function == "write" else _pair(before[-1])[0]
         other = None
         if value != self.specification.initial_value:
@@ -262,14 +261,14 @@ class _Chains:
     def _reads(self, value: Value) -> list[Operation]:
         return [one for one in self.operations if one.function == "read" and one.completed is not None and one.result == value]
 
-    def _witnesses(self, value: Value) -> list[Operation]:
-        """What shows that the maker of a value took effect, if it is pending: a read, or the compare-and-sets that follow."""
-        if value not in self.makers or self.makers[value].completed is not None:
+    def _proof_of_effect(self, value: Value) -> list[Operation]:
+        """If the writer of `value` is pending, return operations that prove it took effect: later cas operations, or a read."""
+        if value not in self.writers or self.writers[value].completed is not None:
             return []
         followers: dict[Value, list[Operation]] = {}
-        for maker in self.makers.values():
-            if maker.function == "cas":
-                followers.setdefault(_pair(maker)[0], []).append(maker)
+        for writer in self.writers.values():
+            if writer.function == "cas":
+                followers.setdefault(_pair(writer)[0], []).append(writer)
         paths: list[tuple[Value, list[Operation]]] = [(value, [])]
         seen = {value}
         while paths:
@@ -291,24 +290,24 @@ class _Chains:
             values.append(_pair(self.after[values[-1]])[1])
         return values
 
-    def _disorder(self, head: Value, value: Value, *, reading: bool) -> Conflict:
-        """An operation of `value`, its compare-and-set or the first of its reads to return, did so before an earlier one was called."""
-        early = min(self._reads(value), key=returned) if reading else self.makers[value]
+    def _order_conflict(self, head: Value, value: Value, *, reading: bool) -> Conflict:
+        """Build the conflict for a cas or read of `value` that returned before an earlier operation of its chain was called."""
+        early = min(self._reads(value), key=returned) if reading else self.writers[value]
         values = self._chain(head, value)
         values_before = values if reading else values[:-1]
         for place in range(len(values_before) - 1, -1, -1):
             each = values[place]
-            late = self.makers.get(each)
+            late = self.writers.get(each)
             if late is not None and late.invoked > returned(early):
                 break
             if each != value and self.last.get(each, -1) > returned(early):
                 late = max(self._reads(each), key=lambda one: one.invoked)
                 break
         assert late is not None
-        between = [self.makers[each] for each in values[place:] if each in self.makers]
+        between = [self.writers[each] for each in values[place:] if each in self.writers]
         initial = self.specification.initial_value
-        if values[place] in self.makers and self.makers[values[place]].function == "cas":
-            initial = _pair(self.makers[values[place]])[0]
+        if values[place] in self.writers and self.writers[values[place]].function == "cas":
+            initial = _pair(self.writers[values[place]])[0]
         if len(between) == 1 and late is between[0]:
             why = f"{render(value)} was read before its {late.function} {INVOKED_LATER}"
         else:
@@ -316,49 +315,50 @@ class _Chains:
             why = f"{render(value)} came after {render(values[place])}, but was there before {late.who}'s {what} {INVOKED_LATER}"
         return self._conflict([*between, late, early], why, initial)
 
-    def _cycle(self, heads: Sequence[Value]) -> Conflict:
-        """Compare-and-sets that lead to each other, with no write to begin with."""
+    def _unreachable_conflict(self, heads: Sequence[Value]) -> Conflict:
+        """Build the conflict for a cycle of cas operations that no write leads into."""
         reached = {*heads, self.specification.initial_value}
         for head in (self.specification.initial_value, *heads):
             value = head
             while value in self.after:
                 value = _pair(self.after[value])[1]
                 reached.add(value)
-        return self._around(self._circle(next(value for value in self.makers if value not in reached)))
+        return self._cycle_conflict(self._find_cycle(next(value for value in self.writers if value not in reached)))
 
-    def _circle(self, value: Value) -> list[Value]:
-        """The values from which a value comes, as far as they come from each other; none if there is a beginning."""
+    def _find_cycle(self, value: Value) -> list[Value]:
+        """Follow the cas operations backwards from `value`, and return the values of the cycle found.  Return [] if the chain has a start.
+        """
         seen: dict[Value, None] = {}
         while value not in seen:
-            maker = self.makers.get(value)
-            if maker is None or maker.function == "write":
+            writer = self.writers.get(value)
+            if writer is None or writer.function == "write":
                 return []
             seen[value] = None
-            value = _pair(maker)[0]
+            value = _pair(writer)[0]
         return [*seen][[*seen].index(value) :]
 
-    def _around(self, circle: Sequence[Value]) -> Conflict:
-        swaps = [self.makers[value] for value in reversed(circle)]
-        witnesses = [] if any(swap.ok for swap in swaps) else self._witnesses(circle[0])
-        why = f"{_listed(swaps)} would have to come before each other"
+    def _cycle_conflict(self, cycle_values: Sequence[Value]) -> Conflict:
+        swaps = [self.writers[value] for value in reversed(cycle_values)]
+        witnesses = [] if any(swap.ok for swap in swaps) else self._proof_of_effect(cycle_values[0])
+        why = f"{_name_swaps(swaps)} would have to come before each other"
         if len(swaps) == 1:
-            why = f"only {_listed(swaps)}, which expects it, wrote {render(circle[0])}"
+            why = f"only {_name_swaps(swaps)}, which expects it, wrote {render(cycle_values[0])}"
         return self._conflict([*swaps, *witnesses], why, self.specification.initial_value)
 
-    def _beginning(self, zone: Zone) -> list[Operation]:
-        """Of a chain, what spans its zone, and everything that leads there."""
+    def _chain_prefix(self, zone: Zone) -> list[Operation]:
+        """Return the prefix of a chain through the operations that bound its zone."""
         earliest, latest, value = zone
         found: list[Operation] = []
         ends = [latest] if earliest < 0 else [earliest, latest]
         while True:
-            maker = self.makers.get(value)
-            if maker is not None:
-                found.append(maker)
-                ends = [end for end in ends if end not in (maker.invoked, maker.completed)]
+            writer = self.writers.get(value)
+            if writer is not None:
+                found.append(writer)
+                ends = [end for end in ends if end not in (writer.invoked, writer.completed)]
             for end in [*ends]:
                 if end in (self.first.get(value), self.last.get(value)):
                     found.append(next(one for one in self._reads(value) if end in (one.invoked, one.completed)))
                     ends.remove(end)
             if not ends:
-                return [*found, *self._witnesses(value)]
+                return [*found, *self._proof_of_effect(value)]
             value = _pair(self.after[value])[1]

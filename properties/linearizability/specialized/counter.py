@@ -1,27 +1,24 @@
-"""Counters: exact in O(n log n) where everything that is added is the same, bounds elsewhere.
+"""Check a counter: exactly in O(n log n) if all additions are equal, and by bounds otherwise.
 
-**Equal steps.**  If every addition adds k, a read of initial + w k comes after exactly w additions.  So additions get positions 1, 2, 3,
-... and reads stand between them: a read of w after position w.  Reads must be in the order of what they show: none returned before a read
-of less was called.  An addition may be at position p
+**Equal amounts.**  If every addition adds k, a read of initial + w * k comes after exactly w additions.  So the additions take positions 1,
+2, 3, ..., and a read of w goes after position w.  No read may return before a read of a smaller w is called.  An addition can take position
+p if:
 
-- if it was called before any read of p or more returned, and
-- if it did not return before every read of less than p was called: it returned after the last of those was called.
+- it was called before any read of p or more returned, and
+- it returned after every read of less than p was called.
 
-Both get weaker or stronger with p only, so each addition has a first and a last position, additions called earlier have no later
-first one, and additions that returned earlier no later last one.  Filling positions 1 to the greatest that was read, with every
-completed addition placed by its last position, is scheduling unit jobs with release times and deadlines, which *earliest deadline first*
-solves (Jackson 1955); of those that may come next it takes the one that returned first.  Where one addition returned before another was
-called and the schedule has them the other way round, they can be swapped, since the windows of the former end and begin no later; so real
-time among additions costs nothing.  A pending addition has no deadline and need not be placed.
+Both conditions are monotonic in p, so each addition has a first and a last possible position.  Filling the positions is then a scheduling
+problem for unit jobs with release times and deadlines, which *earliest deadline first* solves (Jackson 1955).  Real time among the
+additions needs no extra check: if a returned before b was called, then a's range starts and ends no later than b's, so the two can be
+swapped into the right order.  A pending addition has no deadline and may be left out.
 
-If a position cannot be filled, fewer additions had been called by the return of a read than it shows.  If a deadline is missed, then
-more additions were called after one read had returned, and returned before another was called, than their difference.  In both cases what
-matters is a sum, so a few of these additions and the read are shown, to a counter that begins with the sum of the others.
+If a position cannot be filled, a read counts more additions than were called before it returned.  If a deadline is missed, more additions
+lie strictly between two reads than their difference allows.  In both cases only a sum matters.  So the conflict holds the read and a few
+additions, with a counter whose initial value is the sum of the rest.
 
-**Different steps.**  Which subset of additions makes a sum is a hard question (subset sum), so there are bounds: a read shows
-at least what was certainly added and what was possibly taken away by then, and at most the reverse; Jepsen's counter checker knows
-these.  A read outside of them is a violation; if for all reads both bounds are one number there is none; otherwise this monitor does
-not decide.
+**Different amounts.**  This is the subset sum problem, so only bounds are checked, as in Jepsen's counter checker.  A read is at least the
+sum of all certain additions and all possible decrements, and at most the same with the possible increments.  A read outside its bounds is a
+violation.  If the two bounds are equal for every read, the history is valid.  Otherwise the search must decide.
 """
 
 from __future__ import annotations
@@ -41,14 +38,14 @@ from .result import NEVER, NONE, Conflict, returned
 __all__ = ["conflict"]
 
 SHOWN = 6
-"""How many of the additions before a read are shown; the others are in what the counter begins with."""
+"""The number of additions that a conflict shows.  The others are folded into the counter's initial value."""
 
 Addition: TypeAlias = tuple[int, Operation]
-"""How much it adds, and the operation."""
+"""An amount and the operation that adds it."""
 
 
 def conflict(specification: Counter, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if it cannot tell."""
+    """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide."""
     additions: list[Addition] = []
     reads: list[Operation] = []
     amount = specification.amount
@@ -69,7 +66,7 @@ def conflict(specification: Counter, operations: Sequence[Operation]) -> Conflic
             additions.append((step, operation))
     if not reads:
         return NONE
-    found, exact = _bounds(specification, additions, reads)
+    found, exact = _check_bounds(specification, additions, reads)
     if found or exact:
         return found or NONE
     step = additions[0][0]
@@ -78,8 +75,8 @@ def conflict(specification: Counter, operations: Sequence[Operation]) -> Conflic
     return _EqualSteps(specification, step, [operation for _step, operation in additions], reads).conflict()
 
 
-def _bounds(specification: Counter, additions: Sequence[Addition], reads: Sequence[Operation]) -> tuple[Conflict | None, bool]:
-    """A read that shows what it cannot, if there is one; and whether there is only one number that each can show."""
+def _check_bounds(specification: Counter, additions: Sequence[Addition], reads: Sequence[Operation]) -> tuple[Conflict | None, bool]:
+    """Return a conflict for the first read outside its bounds, or None.  Also return whether each read has only one possible value."""
     by_return = sorted(((end, step) for step, one in additions if (end := one.completed) is not None), key=itemgetter(0))
     by_call = sorted(((one.invoked, step) for step, one in additions), key=itemgetter(0))
     returns = [end for end, _step in by_return]
@@ -103,17 +100,17 @@ def _bounds(specification: Counter, additions: Sequence[Addition], reads: Sequen
             ]
             bound, word = (high, "most") if sign > 0 else (low, "least")
             why = f"what was added by then makes {render(bound)} at {word}"
-            return _folded(specification, bound, counted, read, why), False
+            return _fold_conflict(specification, bound, counted, read, why), False
         exact = exact and low == high
     return None, exact
 
 
-def _folded(
+def _fold_conflict(
     specification: Counter, total: int, counted: Sequence[Addition], read: Operation, why: str, earlier: Operation | None = None
 ) -> Conflict:
-    """The read and a few of the additions that make `total`, for a counter that begins with the sum of the others.
+    """Build a conflict from the read and the last few additions, folding the rest of `total` into the counter's initial value.
 
-    An `earlier` read is the one that says with what it began before these additions.
+    `earlier` is a read that establishes the value before these additions.
     """
     shown = sorted(counted, key=lambda one: one[1].invoked)[-SHOWN:]
     begins = total - sum(step for step, _operation in shown)
@@ -126,7 +123,7 @@ def _folded(
 
 
 class _EqualSteps:
-    """Additions of `step` each, and reads that show sums of them."""
+    """The exact checker for a history in which every addition adds `step`."""
 
     def __init__(self, specification: Counter, step: int, additions: list[Operation], reads: Sequence[Operation]) -> None:
         self.specification = specification
@@ -135,7 +132,7 @@ class _EqualSteps:
         self.reads = reads
 
     def conflict(self) -> Conflict:
-        """The first conflict, or none; all reads are within their bounds."""
+        """Return the first conflict, or `NONE`.  All reads must already be within their bounds."""
         initial, step = self.specification.initial_value, self.step
         first: dict[int, int] = {}
         last: dict[int, int] = {}
@@ -163,9 +160,9 @@ class _EqualSteps:
         return self._schedule(gaps, ends, begins)
 
     def _schedule(self, gaps: Sequence[int], ends: Sequence[int], begins: Sequence[int]) -> Conflict:
-        """Earliest deadline first, one stretch between two reads after the other.
+        """Assign additions to the gaps between reads, earliest deadline first.
 
-        `ends` says of each stretch before which moment its additions must have been called, `begins` after which one they returned.
+        An addition in gap i must be called before `ends[i]` and return after `begins[i]`.
         """
         additions = self.additions
         waiting: list[int] = []
@@ -177,30 +174,30 @@ class _EqualSteps:
                 heappush(waiting, returned(additions[at]))
                 at += 1
             if waiting and waiting[0] < begins[place]:
-                return self._missed(place, ends, begins, tops)
+                return self._missed_deadline(place, ends, begins, tops)
             top = -1
             while filled < gap:
                 if not waiting:
-                    return self._unfilled(end)
+                    return self._too_few_additions(end)
                 top = heappop(waiting)
                 filled += 1
             tops.append(top)
         remaining = min((returned(one) for one in additions[at:]), default=NEVER)
         if (waiting and waiting[0] < begins[-1]) or remaining < begins[-1]:
-            return self._missed(len(gaps), ends, begins, tops)
+            return self._missed_deadline(len(gaps), ends, begins, tops)
         return NONE
 
-    def _unfilled(self, end: int) -> Conflict:
-        """Too few additions were called before a read returned.  Bounds say so already, but this does not rely on it."""
+    def _too_few_additions(self, end: int) -> Conflict:
+        """Build the conflict for a read that counts more additions than were called.  The bounds check normally catches this first."""
         read = next(read for read in self.reads if returned(read) == end)
         counted = [(self.step, one) for one in self.additions if one.invoked < end]
         total = self.specification.initial_value + self.step * len(counted)
-        return _folded(self.specification, total, counted, read, "more had not been added by then")
+        return _fold_conflict(self.specification, total, counted, read, "more had not been added by then")
 
-    def _missed(self, place: int, ends: Sequence[int], begins: Sequence[int], tops: Sequence[int]) -> Conflict:
-        """An addition returned before a read was called that does not count it.
+    def _missed_deadline(self, place: int, ends: Sequence[int], begins: Sequence[int], tops: Sequence[int]) -> Conflict:
+        """Build the conflict for an addition that returned before the call of a read that does not count it.
 
-        Back to the last stretch in which one was taken that returned later: by its end all that are in question were taken or not called.
+        The conflict starts after the last gap that took an addition with a later deadline.  No relevant addition was still waiting then.
         """
         until = begins[place]
         before = next((at for at in range(place - 1, -1, -1) if tops[at] >= until), None)
@@ -214,4 +211,4 @@ class _EqualSteps:
             assert isinstance(earlier.result, int)
             total = earlier.result
         total += self.step * len(counted)
-        return _folded(self.specification, total, counted, read, f"what was added before makes {render(total)}", earlier)
+        return _fold_conflict(self.specification, total, counted, read, f"what was added before makes {render(total)}", earlier)

@@ -1,19 +1,21 @@
-"""Sets that only grow and are read as a whole: linearizable or not in time proportional to what the reads show.
+"""Check a grow-only set in time proportional to the total size of its reads.
 
-If every element is added at most once, a linearization shows the reads in the order of their sizes, each a superset of the one before.
-So the reads must form a chain, and the elements come in between: those of the smallest read, the reads that show just these,
-the elements that the next larger read shows besides, and so on; in the end the elements that nobody read.  There is a linearization if
-and only if every element that was read was added, the reads form a chain, and none of these segments holds an operation that returned
-before one of an earlier segment was called.  A pending add whose element was read happened and returns never; one whose element was
-not read need not have happened.
+If each element is added at most once, a linearization orders the reads by size, and each read contains the previous one.  This fixes a
+sequence of segments: the adds of the smallest read's elements, the reads of exactly those, the adds that the next larger read needs, and so
+on.  The adds of unread elements come last.  The history is linearizable if and only if:
 
-A violation concerns one or two elements: an operation x was called after y of a later segment had returned.  If both are adds, a
-read of the segment between shows the element of x and not that of y; if one is a read, some element is in one and not in the other.
-Forget all other elements, and these two, three or four operations are a history of a set of which only those elements count (`GrowSet`
-with `within`); an order of the whole history would give an order of theirs.
+- every element that was read was added,
+- the reads form a chain under inclusion, and
+- no operation returned before an operation of an earlier segment was called.
 
-Cost: O(n log n + m), where m is the number of elements in all reads together.  For the chain of reads see Bouajjani, Emmi, Enea & Hamza
-2015 and, as a checker, Jepsen's `set-full`.
+A pending add took effect if its element was read, and can be left out otherwise.
+
+A violation involves at most two elements and four operations.  Suppose x was called after y returned, but y is in a later segment.  If both
+are adds, some read contains x's element and not y's.  If one is a read, a single element distinguishes them.  The conflict is checked
+against a `GrowSet` that is restricted to those elements by `within`.
+
+Cost: O(n log n + m), where m is the total number of elements in all reads.  For the chain of reads, see Bouajjani, Emmi, Enea & Hamza 2015,
+and Jepsen's `set-full` checker.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ __all__ = ["conflict"]
 
 
 def conflict(specification: GrowSet, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if an element was added twice."""
+    """Return the first conflict, or `NONE`.  Return None if the checker does not apply, as when an element is added twice."""
     if specification.within is not None:
         return None
     adds: dict[Value, Operation] = {}
@@ -49,11 +51,11 @@ def conflict(specification: GrowSet, operations: Sequence[Operation]) -> Conflic
         reads.sort(key=lambda read: len(elements_of(read.result)))
     except SpecificationError:
         return None
-    return _Growth(specification, adds, reads).conflict()
+    return _ReadChain(specification, adds, reads).conflict()
 
 
-class _Growth:
-    """The reads by size, and the segments between them."""
+class _ReadChain:
+    """The checker for one history: its adds by element, and its reads sorted by size."""
 
     def __init__(self, specification: GrowSet, adds: dict[Value, Operation], reads: Sequence[Operation]) -> None:
         self.specification = specification
@@ -61,7 +63,7 @@ class _Growth:
         self.reads = reads
 
     def conflict(self) -> Conflict:
-        """The first conflict, or none."""
+        """Return the first conflict, or `NONE`."""
         segments: list[list[Operation]] = []
         before: frozenset[Value] = frozenset()
         unread = dict(self.adds)
@@ -80,16 +82,16 @@ class _Growth:
                 continue
             for element in fresh:
                 if element not in self.adds:
-                    return self._within((read,), NEVER_ADDED.format(render(element)), element)
+                    return self._conflict_within((read,), NEVER_ADDED.format(render(element)), element)
             segments.append([self.adds[element] for element in fresh])
             segments.append([read])
             for element in fresh:
                 del unread[element]
             before, smaller = seen, read
         segments.append([add for add in unread.values() if add.completed is not None])
-        return self._disorder(segments)
+        return self._check_segments(segments)
 
-    def _disorder(self, segments: Sequence[Sequence[Operation]]) -> Conflict:
+    def _check_segments(self, segments: Sequence[Sequence[Operation]]) -> Conflict:
         late: Operation | None = None
         latest, where = -1, 0
         for place, segment in enumerate(segments):
@@ -106,34 +108,34 @@ class _Growth:
         return NONE
 
     def _explain(self, late: Operation, early: Operation, segments: Sequence[Sequence[Operation]], where: int) -> Conflict:
-        """`early` returned before `late` was called, and belongs after it."""
+        """Build the conflict for `early`, which returned before `late` was called but must be linearized after it."""
         if late.function == "add" and early.function == "add":
             read = segments[where + 1][0]
             if returned(early) < read.invoked:
-                return self._lost(early.argument)
+                return self._lost_conflict(early.argument)
             why = f"a read shows {render(late.argument)} and not {render(early.argument)}, which was there first"
-            return self._within((early, late, read), why, late.argument, early.argument)
+            return self._conflict_within((early, late, read), why, late.argument, early.argument)
         if late.function == "add":
-            return self._within((late, early), f"{render(late.argument)} was read before its add {INVOKED_LATER}", late.argument)
-        return self._lost(early.argument if early.function == "add" else _besides(early, late))
+            return self._conflict_within((late, early), f"{render(late.argument)} was read before its add {INVOKED_LATER}", late.argument)
+        return self._lost_conflict(early.argument if early.function == "add" else _extra_element(early, late))
 
     def _incomparable(self, one: Operation, other: Operation) -> Conflict:
         for shows, misses in ((one, other), (other, one)):
-            known = (element for element in _all_besides(shows, misses) if self._known(element, shows, misses.invoked))
+            known = (element for element in _extra_elements(shows, misses) if self._known(element, shows, misses.invoked))
             if (lost := next(known, None)) is not None:
-                return self._lost(lost)
-        mine, theirs = _besides(one, other), _besides(other, one)
+                return self._lost_conflict(lost)
+        mine, theirs = _extra_element(one, other), _extra_element(other, one)
         members = [self.adds[element] for element in (mine, theirs) if element in self.adds]
         why = f"one read shows {render(mine)} and not {render(theirs)}, the other the other way round"
-        return self._within((*members, one, other), why, mine, theirs)
+        return self._conflict_within((*members, one, other), why, mine, theirs)
 
     def _known(self, element: Value, read: Operation, by: int) -> bool:
-        """True if by then this read had returned, which shows the element, or its add."""
+        """Return True if the element's add, or this read that contains it, returned before the event `by`."""
         add = self.adds.get(element)
         return add is not None and min(returned(add), returned(read)) < by
 
-    def _lost(self, element: Value) -> Conflict:
-        """The element was known when a read began that misses it: the first such read, and the last before it that shows the element."""
+    def _lost_conflict(self, element: Value) -> Conflict:
+        """Build the conflict for a lost element: its add, the last earlier read that has it, and the first read that wrongly lacks it."""
         add = self.adds[element]
         shown = [(read, element in elements_of(read.result)) for read in self.reads]
         known = min([returned(add), *(returned(read) for read, there in shown if there)])
@@ -144,17 +146,17 @@ class _Growth:
             why = f"{render(element)} was added before, and a read of {missing.who} does not show it"
         else:
             why = f"{render(element)} was read before, and is not in the set any more"
-        return self._within((add, *last, missing), why, element)
+        return self._conflict_within((add, *last, missing), why, element)
 
-    def _within(self, operations: Sequence[Operation], why: str, *elements: Value) -> Conflict:
+    def _conflict_within(self, operations: Sequence[Operation], why: str, *elements: Value) -> Conflict:
         return Conflict(tuple(operations), why, GrowSet(frozenset(elements)))
 
 
-def _besides(read: Operation, other: Operation) -> Value:
-    """An element that a read shows and another does not."""
-    return next(_all_besides(read, other))
+def _extra_element(read: Operation, other: Operation) -> Value:
+    """Return an element that is in `read` but not in `other`."""
+    return next(_extra_elements(read, other))
 
 
-def _all_besides(read: Operation, other: Operation) -> Iterator[Value]:
+def _extra_elements(read: Operation, other: Operation) -> Iterator[Value]:
     known = frozenset(elements_of(other.result))
     return (element for element in elements_of(read.result) if element not in known)

@@ -1,7 +1,7 @@
-"""Two trees over moments: which are covered by nothing any more, and which operations span one.
+"""Two segment trees for the stack checker: one finds uncovered moments, and one finds the intervals that contain a moment.
 
-Both are arrays of 2^k leaves with their sums above them, as in a heap, and are changed from below.  Python's integers and lists are all
-they need: a change or a question costs some twenty steps of a loop for a million moments.
+Both are stored in lists with 2^k leaves, in heap layout, and are updated bottom-up.  An update or a query takes about twenty loop
+iterations for a million moments.
 """
 
 from __future__ import annotations
@@ -11,19 +11,19 @@ from collections.abc import Sequence
 __all__ = ["Coverage", "Spans"]
 
 GONE = 1 << 40
-"""How often a moment counts as covered that has been found uncovered: nobody asks for it again."""
+"""The cover count given to a moment once it has been reported, so that it is never reported again."""
 
 
 class Coverage:
-    """How many intervals cover each of `size` moments; finds moments that none does, each once.
+    """A segment tree that counts the intervals covering each moment, and reports each uncovered moment once.
 
-    `least[node]` is the least number among the moments below a node, not counting what was added to nodes above it.
+    `_least[node]` is the minimum count below a node, excluding the amounts added at its ancestors.
     """
 
     __slots__ = ("_added", "_least", "_leaves")
 
     def __init__(self, counts: Sequence[int]) -> None:
-        # A moment's leaf is one further on, so that there is a leaf on either side of each interval.
+        # Shift the leaves by one, so that every interval has a leaf on each side.
         leaves = 1
         while leaves < len(counts) + 2:
             leaves *= 2
@@ -36,9 +36,9 @@ class Coverage:
         self._added = [0] * (2 * leaves)
 
     def drop(self, low: int, high: int) -> None:
-        """One interval less, over the moments from `low` to `high`, both included."""
+        """Remove one interval that covers the moments from `low` to `high`, inclusive."""
         least, added = self._least, self._added
-        # Two nodes climb beside the interval, and whatever lies between them is changed as a whole.
+        # Climb from the leaves on both sides of the interval, and update each subtree between them as a whole.
         left, right = low + self._leaves, high + self._leaves + 2
         while left ^ right ^ 1:
             if not left & 1:
@@ -60,13 +60,13 @@ class Coverage:
             left >>= 1
 
     def free(self) -> int:
-        """A moment that nothing covers and that was not given before; -1: there is none."""
+        """Return an uncovered moment that was not returned before, or -1 if there is none."""
         least, added, leaves = self._least, self._added, self._leaves
         if least[1]:
             return -1
         node, wanted = 1, 0
         while node < leaves:
-            # What was added here counts for both children.
+            # The amount added at this node applies to both children.
             wanted -= added[node]
             node *= 2
             if least[node] != wanted:
@@ -82,10 +82,10 @@ class Coverage:
 
 
 class Spans:
-    """Intervals of moments, and which of them hold one; each is given once.
+    """A set of intervals that supports removing all that contain a given moment.
 
-    They are kept in the order of their beginnings, with the greatest end of each range above it: those that begin at a moment or
-    before it are the first so many, and one of them holds it if the greatest of their ends does.
+    The intervals are sorted by start, under a tree of maximum ends.  Those that start by a given moment form a prefix, and one of them
+    contains the moment if their maximum end reaches it.
     """
 
     __slots__ = ("_ends", "_leaves", "_order", "_until")
@@ -100,7 +100,7 @@ class Spans:
             left, right = ends[2 * node], ends[2 * node + 1]
             ends[node] = left if left > right else right
         self._ends, self._leaves, self._order = ends, leaves, order
-        # How many begin at each moment or before it.
+        # The number of intervals that start at or before each moment.
         until = [0] * (size + 1)
         for low in lows:
             until[low] += 1
@@ -109,12 +109,12 @@ class Spans:
         self._until = until
 
     def take(self, moment: int) -> list[int]:
-        """The intervals that hold this moment and were not taken before."""
+        """Remove the intervals that contain this moment, and return their indices."""
         ends, leaves = self._ends, self._leaves
         found: list[int] = []
         count = self._until[moment]
         while count:
-            # The highest node that ends with the last of them and holds such an interval, or those to its left.
+            # Move left from the last candidate until a subtree has an interval that reaches the moment.
             node = leaves + count - 1
             while ends[node] < moment:
                 while not node & 1:

@@ -1,39 +1,34 @@
-"""Key-value stores whose texts are all different: linearizable or not in O(n log n), with puts, appends and gets.
+"""Check a key-value store with puts, appends and gets of unique strings in O(n log n).
 
-A get returns the whole text of a key: what was put, and what was appended since, in order.  If no two texts that were put or appended are
-equal, and none begins with another, a value can be taken apart in one way only, from the left; so a get names the whole order of
-the appends before it, back to the put with which they began.
+A get returns a key's whole value: the string that was put, followed by all later appends.  If no written string is a prefix of another, a
+value can be split into them in only one way.  So a get reveals the order of all appends since the last put.
 
-So a key's values form **chains**, as those of registers with compare-and-sets do (see `chains`): put(a), gets of a, append(b), gets of
-ab, append(c), gets of abc, ...  An append that was seen after ab is a compare-and-set from ab to abc: nothing else changed the value in
-between.  The first chain begins with no put but with what a missing key holds, before everything.  A put or an append that no get
-shows is a chain of its own: whenever it took effect, no get that shows anything of another chain without it can have seen the value
-after it, until the next put.
+A key's values therefore form **chains**, as in `cas_register.py`: put(a), gets of a, append(b), gets of ab, and so on.  Each of these
+groups is a *segment*.  An observed append acts like a compare-and-set from a to ab.  The first chain starts with the value of a missing
+key.  A put or an append that no get observed is a chain by itself, because no get can fall between it and the next put.
 
-**When it is linearizable.**  If and only if
+**The condition.**  The history is linearizable if and only if:
 
-1. every value that was returned is made of texts that were put or appended, one put at most, at its beginning, and each text once;
-   of two values that begin alike one begins with the other, and no text was appended in two chains;
-2. within a chain no operation returned before one of an earlier segment was called, where put(a), gets of a, append(b), ... are the
-   segments;
-3. the chains, taken as wholes, pass the test of `zones`.
+1. Every returned value consists of written strings, each used once, with at most one put, at its start.  Of two values with the same start,
+one is a prefix of the other.  No string was appended in two chains.
+2. Within a chain, no operation returned before an operation of an earlier segment was called.
+3. The chains pass the zone test of `register.py`.
 
-*Necessary.*  1 and 2 are what was just said.  Between the first and the last operation of a chain nothing of another can come: a put
-would end the value for good, as it happens once, and an append would show.  So of two chains one comes before the other entirely, which 3
-asks for (`chains` has the argument).  *Sufficient.*  `chains` shows that 2 and 3 give an order of the chains, and of all operations, that
-respects real time.  The first chain comes first in it, as its zone begins before everything.  In that order each get of a chain follows
-the put and the appends that it shows and no other operation of the chain; what an unseen append adds comes after the last get of the
-chain before it, and the chain that follows begins with a put or is another unseen append.
+*Necessity.*  1 and 2 follow from the above.  Chains cannot interleave: another chain's put would destroy the value for good, and its append
+would be visible.  So one of any two chains comes entirely first, which is condition 3.
 
-**What nobody knows.**  A pending get says nothing.  A pending put or append that no get shows can be left out of any linearization: no get
-between it and the next put shows it, so there is none.  One that a get shows happened, as nobody else wrote that text, and returns never.
-So these are exact.  To append the empty text does nothing, and is left out.  Where a text occurs twice or one begins with another,
-this monitor does not apply, and the search decides; without appends, it is enough that no value is put twice.
+*Sufficiency.*  `cas_register.py` shows that 2 and 3 give an order of all operations that respects real time.  The first chain comes first,
+because its zone starts before all events.  Each get follows exactly the put and the appends that it contains.  An unobserved append follows
+the last get of the previous chain, and is followed by a put or another unobserved append.
 
-Cost: O(n log n + m), where m is the length of all values that were returned.  Sorted, the values of a chain stand next to each other, each
-the beginning of the next, so only the longest is taken apart.  What is wrong is found here, and told by `glimpses`, unless the history
-is so short that all of it can be told.  The algorithm is ours; Elle takes lists that only grow apart likewise (Kingsbury & Alvaro 2020,
-"traceability").
+**Unknown outcomes.**  A pending get is ignored.  A pending put or append took effect if some get contains it, and can be left out
+otherwise.  Both rules are exact.  Appending the empty string is a no-op and is ignored.
+
+The search must decide if a string is written twice or is a prefix of another.  For a key without appends, unique puts are enough.
+
+Cost: O(n log n + m), where m is the total length of the returned values.  After sorting, a chain's values are adjacent, so only the longest
+is split.  `kv_projection.py` reduces a violation to a few operations.  The algorithm is Killpoint's own.  Elle recovers the order of list
+appends in the same way (Kingsbury & Alvaro 2020, "traceability").
 """
 
 from __future__ import annotations
@@ -55,8 +50,8 @@ __all__ = ["conflict"]
 
 
 @dataclass(slots=True)
-class _Seen:
-    """What was written to one key, by which operations, and when each value was first returned and last asked for."""
+class _KeyHistory:
+    """The writes to one key, and the first return and last call among the gets of each value."""
 
     puts: dict[Value, Operation] = field(default_factory=dict)
     appends: dict[Value, Operation] = field(default_factory=dict)
@@ -66,8 +61,8 @@ class _Seen:
 
 
 def conflict(specification: KeyValue, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if the texts of some key are ambiguous."""
-    keys: defaultdict[Value, _Seen] = defaultdict(_Seen)
+    """Return the first conflict, or `NONE`.  Return None if the values of some key cannot be split unambiguously."""
+    keys: defaultdict[Value, _KeyHistory] = defaultdict(_KeyHistory)
     for operation in operations:
         function, argument = operation.function, operation.argument
         if function == "get":
@@ -85,56 +80,57 @@ def conflict(specification: KeyValue, operations: Sequence[Operation]) -> Confli
                 last[value] = called
             continue
         if function not in ("put", "append") or not isinstance(argument, tuple) or len(argument) != 2:
-            return None  # of which the specification speaks
+            return None  # leave the error to the specification
         key, text = argument
         seen = keys[key]
         (seen.puts if function == "put" else seen.appends)[text] = operation
         seen.written += 1
     found: Conflict | None = NONE
     for key, seen in keys.items():
-        found = _judge(specification, operations, key, seen)
+        found = _check_key(specification, operations, key, seen)
         if found is None or found.operations:
             break
     return found
 
 
-def _judge(specification: KeyValue, operations: Sequence[Operation], key: Value, seen: _Seen) -> Conflict | None:
-    """The same for one key."""
+def _check_key(specification: KeyValue, operations: Sequence[Operation], key: Value, seen: _KeyHistory) -> Conflict | None:
+    """Check one key, with the same results as `conflict`."""
     missing, puts, appends, first, last = specification.missing, seen.puts, seen.appends, seen.first, seen.last
     written = seen.written
     if "" in appends:
         if not all(isinstance(text, str) for text in (missing, *puts, *appends)):
-            return None  # even nothing cannot be appended to what is no text
+            return None  # the specification rejects any append to a non-string, even an empty one
         written -= sum(one.function == "append" and one.argument == (key, "") for one in operations)
         del appends[""]
-    makers = puts | appends
-    # A get of a missing key may return nil instead.
-    if len(makers) < written or missing in makers or None in makers:
+    writers = puts | appends
+    # A get of a missing key may return None, so a written None is ambiguous.
+    if len(writers) < written or missing in writers or None in writers:
         return None
-    texts = _texts(missing, makers) if appends else []
+    texts = _texts(missing, writers) if appends else []
     if texts is None:
         return None
     if None in first and missing is not None:
         first[missing] = min(first.pop(None), first.get(missing, NEVER))
         last[missing] = max(last.pop(None), last.get(missing, NOT_YET))
-    chains = _Key(missing, puts, appends, texts, max(map(len, texts), default=0), first, last)
-    wrong = chains.follow() if appends else chains.pair()
+    chains = _KeyChains(missing, puts, appends, texts, max(map(len, texts), default=0), first, last)
+    wrong = chains.follow_chains() if appends else chains.match_puts()
     clash = None if wrong else overlap(chains.zones())
     if not wrong and clash is None:
         return NONE
-    members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]  # type: ignore[index]  # pairs
-    glimpses = Glimpses(specification, members, makers, texts)
-    found = glimpses.wrong(*wrong) if clash is None else glimpses.clash(*clash)
-    # People look for what is left out, so of a short history nothing is.
+    # checked to be a pair
+    members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]  # type: ignore[index]
+    builder = Glimpses(specification, members, writers, texts)
+    found = builder.wrong(*wrong) if clash is None else builder.clash(*clash)
+    # Show a short history in full, because readers wonder about omitted operations.
     return found._replace(operations=tuple(members), specification=None) if len(members) <= SHORT else found
 
 
-def _texts(missing: Value, makers: Mapping[Value, Operation]) -> list[str] | None:
-    """All texts that values are made of, sorted; None if a value might be taken apart in two ways."""
+def _texts(missing: Value, writers: Mapping[Value, Operation]) -> list[str] | None:
+    """Return the sorted strings that values consist of, or None if a value could be split in two ways."""
     if not isinstance(missing, str):
         return None
-    texts = [text for text in makers if isinstance(text, str)]
-    if len(texts) < len(makers):
+    texts = [text for text in writers if isinstance(text, str)]
+    if len(texts) < len(writers):
         return None
     if missing:
         texts.append(missing)
@@ -143,36 +139,36 @@ def _texts(missing: Value, makers: Mapping[Value, Operation]) -> list[str] | Non
 
 
 BEGINNING = NOT_YET = -1
-"""When what a missing key holds was there, and before when everything was called."""
+"""The time before all events.  It is the write time of a missing key's value, and the start value for "latest call"."""
 
 
 @dataclass(slots=True)
-class _Key:
-    """What was written to one key, when each value was returned first and asked for last, and the zones that come of it."""
+class _KeyChains:
+    """The chain builder for one key.  It consumes the puts and appends that gets observed, and records each chain's zone."""
 
     missing: Value
-    puts: dict[Value, Operation]  # that no value has shown so far, as the following
+    puts: dict[Value, Operation]  # this and `appends` hold only the writes not yet observed
     appends: dict[Value, Operation]
     texts: Sequence[str]
     widest: int
     first: Mapping[Value, int]
     last: Mapping[Value, int]
-    begun: Value = None  # the longest value of the chain that begins with what a missing key holds
-    chains: list[str] = field(default_factory=list)  # the longest value of each
+    begun: Value = None  # the longest value of the chain that starts from a missing key
+    chains: list[str] = field(default_factory=list)  # the longest value of each chain
     begins: list[int] = field(default_factory=list)
     ends: list[int] = field(default_factory=list)
     heads: list[Value] = field(default_factory=list)
 
     def zones(self) -> Zones:
-        """Those that were noted."""
+        """Return the recorded zones."""
         return Zones(array("q", self.begins), array("q", self.ends), self.heads)
 
     def _note_unseen(self) -> None:
-        """What nobody saw is a chain of its own, or may be left out if it is pending."""
-        for makers in (self.puts, self.appends):
-            unseen = [(text, maker) for text, maker in makers.items() if maker.completed is not None]
-            self.begins += [maker.completed for _text, maker in unseen]  # type: ignore[misc]  # not those that never did
-            self.ends += [maker.invoked for _text, maker in unseen]
+        """Record each unobserved, completed write as a chain by itself.  Pending ones are left out."""
+        for writers in (self.puts, self.appends):
+            unseen = [(text, writer) for text, writer in writers.items() if writer.completed is not None]
+            self.begins += [writer.completed for _text, writer in unseen]  # type: ignore[misc]  # pending writes were filtered out
+            self.ends += [writer.invoked for _text, writer in unseen]
             self.heads += [text for text, _maker in unseen]
 
     def _note(self, earliest: int, latest: int, head: Value) -> None:
@@ -180,24 +176,27 @@ class _Key:
         self.ends.append(latest)
         self.heads.append(head)
 
-    def pair(self) -> tuple[Value, ...]:
-        """Where nothing is appended: each value with its put.  One that cannot have been there when it was seen, if there is any."""
+    def match_puts(self) -> tuple[Value, ...]:
+        """For a key without appends, match each value with its put.  Return (value,) for an impossible value, and () otherwise."""
         for value, end in self.first.items():
-            maker = self.puts.pop(value, None)
-            if maker is None:
+            writer = self.puts.pop(value, None)
+            if writer is None:
                 if value != self.missing:
                     return (value,)
                 self._note(BEGINNING, self.last[value], value)
                 continue
-            if end < maker.invoked:
+            if end < writer.invoked:
                 return (value,)
-            returned = NEVER if maker.completed is None else maker.completed
-            self._note(min(end, returned), max(self.last[value], maker.invoked), value)
+            returned = NEVER if writer.completed is None else writer.completed
+            self._note(min(end, returned), max(self.last[value], writer.invoked), value)
         self._note_unseen()
         return ()
 
-    def follow(self) -> tuple[Value, ...]:
-        """Take the longest value of each chain apart.  One whose chain has no order, or two that exclude each other, if there are any."""
+    def follow_chains(self) -> tuple[Value, ...]:
+        """Split the values into chains and check each.
+
+        Return the longest value of an inconsistent chain, or of two chains that exclude each other.  Return () if there is no violation.
+        """
         missing = self.missing
         values = [value for value in self.first if isinstance(value, str)]
         if len(values) < len(self.first):
@@ -206,7 +205,7 @@ class _Key:
         if values and not values[0]:
             if missing:
                 return ("",)
-            del values[0]  # every value begins with it
+            del values[0]  # the empty string is a prefix of every value
         begin, growing = 0, map(str.startswith, islice(values, 1, None), values)
         for place, grows in enumerate(chain(growing, [False] if values else [])):
             if not grows:
@@ -219,43 +218,43 @@ class _Key:
         return ()
 
     def _chain(self, members: Sequence[str]) -> tuple[Value, ...]:
-        """Follow one chain, whose values are given from the shortest to the longest, and note its zone; or what is wrong, as above."""
+        """Check one chain, given its values from shortest to longest, and record its zone.  Return the same as `follow_chains`."""
         texts, widest, first, last = self.texts, self.widest, self.first, self.last
         longest = members[-1]
         head: Value = members[0]
-        makers, earliest, latest = self.puts, NEVER, NOT_YET
+        writers, earliest, latest = self.puts, NEVER, NOT_YET
         at = 0
         for value in members:
             end = len(value)
             while at < end:
                 text = longest[at : at + widest]
-                maker = makers.pop(text, None)
-                if maker is None:
-                    # No text begins with another, so only the greatest that is not greater can be it.
+                writer = writers.pop(text, None)
+                if writer is None:
+                    # No string is a prefix of another, so only the greatest one that sorts before the rest can match.
                     text, rest = texts[bisect_right(texts, text) - 1], text
                     if not rest.startswith(text):
                         return (longest,)
-                    maker = makers.pop(text, None)
+                    writer = writers.pop(text, None)
                 if not at:
                     head = text
-                    if maker is None:
-                        maker = None if self.missing else self.appends.pop(text, None)
-                        if self.begun is not None or (maker is None and text != self.missing):
-                            return self._excluded(longest, text, self.begun if self.missing in ("", text) else None)
+                    if writer is None:
+                        writer = None if self.missing else self.appends.pop(text, None)
+                        if self.begun is not None or (writer is None and text != self.missing):
+                            return self._offending_values(longest, text, self.begun if self.missing in ("", text) else None)
                         self.begun = longest
                         head, earliest, latest = self.missing, BEGINNING, last.get("", NOT_YET)
-                    makers = self.appends
-                elif maker is None:
-                    return self._excluded(longest, text)
-                if maker is not None:
-                    returned = maker.completed
+                    writers = self.appends
+                elif writer is None:
+                    return self._offending_values(longest, text)
+                if writer is not None:
+                    returned = writer.completed
                     if returned is not None:
                         if returned < latest:
                             return (longest,)
                         if returned < earliest:
                             earliest = returned
-                    if maker.invoked > latest:
-                        latest = maker.invoked
+                    if writer.invoked > latest:
+                        latest = writer.invoked
                 at += len(text)
             if at > end:
                 return (longest,)
@@ -270,7 +269,7 @@ class _Key:
         self._note(earliest, latest, head)
         return ()
 
-    def _excluded(self, longest: str, text: str, other: Value = None) -> tuple[Value, ...]:
-        """A chain with the one that shows this text already, or else with this other one, if there is one."""
+    def _offending_values(self, longest: str, text: str, other: Value = None) -> tuple[Value, ...]:
+        """Return the offending values: `longest`, preceded by an earlier chain that contains `text`, or else by `other` if given."""
         other = next((value for value in self.chains if text in apart(value, self.texts, self.widest)[0]), other)
         return (longest,) if other is None else (other, longest)

@@ -1,10 +1,12 @@
-"""What is wrong with the values of a store, told by few operations however long the values are.
+"""Reduce a violation found by `kv.py` to a few operations, however long the key's values are.
 
-Whether values exclude each other depends on a few of the texts that they are made of: those that exclude each other, and the puts with
-which their chains began (see `stores`).  So a violation is told as a history of a store of which only these texts count, a `Glimpse`: what
-each get returned is looked at as far as they are in it.  An order of the whole history would be one of these operations, too.  There are
-eight at most, with a get for each append, which shows where it belongs.  What the key really held is not known from so few, so the words
-speak of these texts only.  Without appends values are told as they are, with the put that had returned last before each get.
+A violation depends on only a few of the written strings: the contradicting ones, and the puts that started their chains.  So the history is
+projected onto those strings, and each get is compared only on them.  A linearization of the whole history would give one of the projection,
+so refuting the projection refutes the history.
+
+A projection has at most eight operations, including a get for each append to fix its position.  It does not determine the key's full value,
+so the messages mention only the projected strings.  Without appends, values are shown as they are, with the last put that returned before
+each get.
 """
 
 from __future__ import annotations
@@ -24,19 +26,19 @@ from .result import Conflict, returned
 __all__ = ["Glimpse", "Glimpses", "apart"]
 
 SHORT = 16
-"""How many operations are told all together: those of a whole history, or of the good part of a value with what is wrong in it."""
+"""The most operations that are shown in full, either a key's whole history or the writes of a value's valid prefix."""
 
 
 def apart(value: str, texts: Sequence[str], widest: int) -> tuple[list[str], str]:
-    """The texts that make a value, and the rest of it that nobody wrote.
+    """Split a value into written strings.  Return them, and the remainder that no write explains.
 
-    `texts` are sorted, none begins with another, and the longest of them has a length of `widest`.
+    `texts` must be sorted, with none a prefix of another.  `widest` is the length of the longest.
     """
     found: list[str] = []
     at, length = 0, len(value)
     while at < length:
         rest = value[at : at + widest]
-        # No text begins with another, so only the greatest that is not greater can be it.
+        # No string is a prefix of another, so only the greatest one that sorts before the rest can match.
         text = texts[bisect_right(texts, rest) - 1]
         if not rest.startswith(text):
             break
@@ -46,7 +48,7 @@ def apart(value: str, texts: Sequence[str], widest: int) -> tuple[list[str], str
 
 
 class _Chain(NamedTuple):
-    """Gets whose values begin alike, one that returned the longest of them, the texts of that, and the first of these."""
+    """A chain of values: its starting value, its written strings in order, a get of its longest value, and all of its gets."""
 
     head: Value
     texts: Sequence[Value]
@@ -55,78 +57,78 @@ class _Chain(NamedTuple):
 
 
 class Glimpses:
-    """The operations of one key, of which something is wrong: `makers` put or appended each text.
+    """A builder of small conflicts for one key that has a violation.
 
-    `texts` are those that values are made of, sorted; none if nothing is appended.
+    `writers` maps each string to its put or append.  `texts` lists the strings in sorted order, and is empty if the key has no appends.
     """
 
     def __init__(
-        self, specification: KeyValue, operations: Sequence[Operation], makers: Mapping[Value, Operation], texts: Sequence[str]
+        self, specification: KeyValue, operations: Sequence[Operation], writers: Mapping[Value, Operation], texts: Sequence[str]
     ) -> None:
         self.specification = specification
-        self.makers = makers
+        self.writers = writers
         self.texts = texts
         self.widest = max(map(len, texts), default=0)
         self.gets = [one for one in operations if one.function == "get" and one.completed is not None]
 
     def wrong(self, *longest: Value) -> Conflict:
-        """Why there is no order of the values with which this one begins; or why these two exclude each other."""
+        """Build the conflict for one inconsistent chain, or for two incompatible ones.  Each is given by its longest value."""
         chains = [self._chain(value) for value in longest]
         for chain in chains:
-            if found := self._misplaced(chain.longest):
+            if found := self._check_value(chain.longest):
                 return found
         if len(chains) > 1:
-            return self._rivals(*chains)
+            return self._divergence_conflict(*chains)
         (chain,) = chains
         places = self._places(chain)
         for get in chain.gets:
-            if self._length(get) not in places and (found := self._misplaced(get)):
+            if self._length(get) not in places and (found := self._check_value(get)):
                 return found
-        return self._disorder(chain, places)
+        return self._order_conflict(chain, places)
 
     def clash(self, left: Zone, right: Zone, why: str) -> Conflict:
-        """Why two chains, or texts that nobody saw, exclude each other."""
+        """Build the conflict for two chains whose zones exclude each other."""
         if right[0] < right[1]:
             why = "the key would have to hold two values at the same time"
         operations, texts = self._ends(left)
         others, more = self._ends(right)
         return self._conflict([*operations, *others], [*texts, *more], why)
 
-    # Values and their texts
+    # Splitting values
 
-    def _held(self, get: Operation) -> Value:
-        """What a get saw: it may return nil for what a missing key holds."""
+    def _observed_value(self, get: Operation) -> Value:
+        """Return the value that a get observed.  A result of None means the value of a missing key."""
         return self.specification.missing if get.result is None else get.result
 
     def _length(self, get: Operation) -> int:
-        value = self._held(get)
+        value = self._observed_value(get)
         return len(value) if self.texts and isinstance(value, str) else 0
 
-    def _apart(self, value: Value) -> tuple[Sequence[Value], Value]:
+    def _split(self, value: Value) -> tuple[Sequence[Value], Value]:
         if self.texts:
             return apart(value, self.texts, self.widest) if isinstance(value, str) else ((), value)
-        return ((value,), "") if value in self.makers or value == self.specification.missing else ((), value)
+        return ((value,), "") if value in self.writers or value == self.specification.missing else ((), value)
 
     def _head(self, value: Value) -> Value:
-        """What was put at the beginning of a value, or what a missing key holds."""
-        texts, _rest = self._apart(value[: self.widest] if self.texts and isinstance(value, str) else value)
-        return texts[0] if texts and texts[0] in self.makers and self.makers[texts[0]].function == "put" else self.specification.missing
+        """Return the string of the put that starts this value, or else the value of a missing key."""
+        texts, _rest = self._split(value[: self.widest] if self.texts and isinstance(value, str) else value)
+        return texts[0] if texts and texts[0] in self.writers and self.writers[texts[0]].function == "put" else self.specification.missing
 
     def _chain(self, longest: Value) -> _Chain:
-        """The values with which this one begins."""
+        """Collect the chain of gets whose values are prefixes of `longest`."""
         head = self._head(longest)
-        gets = [get for get in self.gets if self._begins(self._held(get), longest, head)]
-        return _Chain(head, self._apart(longest)[0], next(get for get in gets if self._held(get) == longest), gets)
+        gets = [get for get in self.gets if self._begins(self._observed_value(get), longest, head)]
+        return _Chain(head, self._split(longest)[0], next(get for get in gets if self._observed_value(get) == longest), gets)
 
     def _begins(self, value: Value, longest: Value, head: Value) -> bool:
         if value == longest:
             return True
         if not self.texts or not isinstance(value, str) or not isinstance(longest, str):
             return False
-        return longest.startswith(value) and (value != "" or head == "")  # nothing is what a missing key holds
+        return longest.startswith(value) and (value != "" or head == "")  # the empty value belongs only to the missing key's chain
 
     def _places(self, chain: _Chain) -> dict[int, int]:
-        """How many texts of a chain a value shows, by its length."""
+        """Map the length of each valid prefix of a chain to the number of strings in it."""
         if not self.texts:
             return {0: len(chain.texts)}
         places = {0: 0}
@@ -136,57 +138,57 @@ class Glimpses:
             places[length] = number
         return places
 
-    def _made(self, *texts: Value) -> list[Operation]:
-        return [self.makers[text] for text in texts if text in self.makers]
+    def _writers_of(self, *texts: Value) -> list[Operation]:
+        return [self.writers[text] for text in texts if text in self.writers]
 
-    def _current(self, get: Operation) -> list[Value]:
-        """Where nothing is appended, what had been put last when a get began: it excludes nothing more, but people look for it."""
-        done = [text for text, put in self.makers.items() if returned(put) < get.invoked] if not self.texts else []
-        return [max(done, key=lambda text: returned(self.makers[text]))] if done else []
+    def _last_put_before(self, get: Operation) -> list[Value]:
+        """For a key without appends, return a list of the last value put before the get began.  It is context for the reader, not proof."""
+        done = [text for text, put in self.writers.items() if returned(put) < get.invoked] if not self.texts else []
+        return [max(done, key=lambda text: returned(self.writers[text]))] if done else []
 
-    # What can be wrong
+    # Kinds of violation
 
     def _conflict(self, operations: Sequence[Operation], texts: Iterable[Value], why: str) -> Conflict:
-        """These operations, as far as these texts are concerned."""
+        """Build a conflict from these operations, projected onto `texts`."""
         if not self.texts:
-            last = (put for one in operations if one.function == "get" for put in self._made(*self._current(one)))
+            last = (put for one in operations if one.function == "get" for put in self._writers_of(*self._last_put_before(one)))
             return Conflict(tuple({one.id: one for one in (*last, *operations)}.values()), why)
-        within = dict.fromkeys(text for text in texts if text in self.makers)
+        within = dict.fromkeys(text for text in texts if text in self.writers)
         missing = self.specification.missing
         if missing != "":
             within[missing] = None
         unique = {operation.id: operation for operation in operations}
         gets = [get for get in unique.values() if get.function == "get"]
-        shown = {get.result: tuple(text for text in self._apart(self._held(get))[0] if text in within) for get in gets}
-        ignored = frozenset(maker.function for text, maker in self.makers.items() if text not in within)
+        shown = {get.result: tuple(text for text in self._split(self._observed_value(get))[0] if text in within) for get in gets}
+        ignored = frozenset(writer.function for text, writer in self.writers.items() if text not in within)
         return Conflict(tuple(unique.values()), why, Glimpse(self.specification, tuple(within), shown, ignored))
 
-    def _never(self, operations: Sequence[Operation], why: str) -> Conflict:
-        """The last of these is a get of what the key can never have held."""
+    def _impossible_conflict(self, operations: Sequence[Operation], why: str) -> Conflict:
+        """Build a conflict whose last operation is a get of an impossible value."""
         return Conflict(tuple(operations), why, Glimpse(self.specification, (), {}) if self.texts else None)
 
-    def _misplaced(self, get: Operation) -> Conflict | None:
-        """A conflict if the texts of one value cannot stand like this."""
-        texts, rest = self._apart(self._held(get))
+    def _check_value(self, get: Operation) -> Conflict | None:
+        """Return a conflict if a get's value is impossible by itself, such as with a repeated or unwritten string."""
+        texts, rest = self._split(self._observed_value(get))
         missing = self.specification.missing
-        if texts and missing != "" and texts[0] != missing and self.makers[texts[0]].function == "append":
+        if texts and missing != "" and texts[0] != missing and self.writers[texts[0]].function == "append":
             why = f"{render(texts[0])} was appended, so it comes after {render(missing)}, which a missing key holds"
-            return self._never((*self._made(texts[0]), get), why)
+            return self._impossible_conflict((*self._writers_of(texts[0]), get), why)
         before: set[Value] = set()
         for number, text in enumerate(texts):
             if text in before:
-                return self._conflict([*self._made(text), get], [text], f"{render(text)} was written once, and shows twice")
+                return self._conflict([*self._writers_of(text), get], [text], f"{render(text)} was written once, and shows twice")
             before.add(text)
-            if number and (text not in self.makers or self.makers[text].function == "put"):
+            if number and (text not in self.writers or self.writers[text].function == "put"):
                 why = f"{render(text)} was not appended, so nothing comes before it"
-                return self._conflict([*self._made(texts[number - 1], text), get], [texts[number - 1], text], why)
+                return self._conflict([*self._writers_of(texts[number - 1], text), get], [texts[number - 1], text], why)
         if rest == "" and (texts or missing == ""):
             return None
-        good = self._made(*(texts or self._current(get)))
-        return self._never((*(good if len(good) <= SHORT else ()), get), f"{NEVER_WRITTEN} {render(rest)}")
+        good = self._writers_of(*(texts or self._last_put_before(get)))
+        return self._impossible_conflict((*(good if len(good) <= SHORT else ()), get), f"{NEVER_WRITTEN} {render(rest)}")
 
-    def _rivals(self, one: _Chain, other: _Chain) -> Conflict:
-        """Two values of which none begins with the other."""
+    def _divergence_conflict(self, one: _Chain, other: _Chain) -> Conflict:
+        """Build the conflict for two chains that diverge, or that contain the same append."""
         gets = (one.longest, other.longest)
         if one.head == other.head:
             theirs, mine = next(pair for pair in zip(one.texts, other.texts, strict=False) if pair[0] != pair[1])
@@ -197,16 +199,16 @@ class Glimpses:
             text = next(text for text in other.texts if text in within)
             why = f"{render(text)} was written once, and shows after two beginnings"
             together = [one.head, other.head, text]
-        return self._conflict([*self._made(*together), *gets], together, why)
+        return self._conflict([*self._writers_of(*together), *gets], together, why)
 
-    def _disorder(self, chain: _Chain, places: Mapping[int, int]) -> Conflict:
-        """Something in a chain returned before what comes earlier in it was called."""
+    def _order_conflict(self, chain: _Chain, places: Mapping[int, int]) -> Conflict:
+        """Build the conflict for an operation that returned before an earlier operation of its chain was called."""
         gets: dict[int, list[Operation]] = {}
         for get in chain.gets:
             gets.setdefault(places[self._length(get)], []).append(get)
         segments = [(0, gets.get(0, []))]
         for place, text in enumerate(chain.texts, 1):
-            segments += [(place, self._made(text)), (place, gets.get(place, []))]
+            segments += [(place, self._writers_of(text)), (place, gets.get(place, []))]
         latest = 0
         for number, (after, members) in enumerate(segments):
             if not members:
@@ -218,50 +220,55 @@ class Glimpses:
                     for place, others in reversed(segments[:number])
                     if others and (last := max(others, key=attrgetter("invoked"))).invoked > returned(early)
                 )
-                return self._reversed(chain, early, after, late, before)
+                return self._inversion_conflict(chain, early, after, late, before)
             latest = max(latest, *(one.invoked for one in members))
         raise AssertionError(f"a chain that has an order is said to have none: {chain.texts}")
 
-    def _reversed(self, chain: _Chain, early: Operation, after: int, late: Operation, before: int) -> Conflict:
-        """`early` returned before `late` was called, though it belongs after it; and after how many texts each belongs."""
+    def _inversion_conflict(self, chain: _Chain, early: Operation, after: int, late: Operation, before: int) -> Conflict:
+        """Build the conflict for `early`, which returned before `late` was called but must be linearized after it.
+
+        `after` and `before` are their positions in the chain, counted in strings.
+        """
         if late.function != "get":
             text = chain.texts[before - 1]
             if early.function == "get":
-                current = self._current(early)
+                current = self._last_put_before(early)
                 why = f"{render(text)} was there before its {late.function} {INVOKED_LATER}"
-                return self._conflict([*self._made(*current), late, early], [*current, text], why)
+                return self._conflict([*self._writers_of(*current), late, early], [*current, text], why)
             newer = chain.texts[after - 1]
             why = f"a get shows {render(text)} before {render(newer)}, which was there first"
             return self._conflict([early, late, chain.longest], [text, newer], why)
         if early.function == "get":
             together = [chain.head, chain.texts[before]]
             why = f"{render(together[1])} was there before, and {late.who}'s get of {render(late.result)} does not show it"
-            return self._conflict([*self._made(*together), early, late], together, why)
+            return self._conflict([*self._writers_of(*together), early, late], together, why)
         together = [chain.head, chain.texts[after - 1]]
-        # It need not be the get that cannot be placed.
+        # Name the get, because the explanation may blame a different operation.
         why = f"{render(together[1])} had been appended before, and {late.who}'s get of {render(late.result)} does not show it"
-        return self._conflict([*self._made(*together), late, chain.longest], together, why)
+        return self._conflict([*self._writers_of(*together), late, chain.longest], together, why)
 
     def _ends(self, zone: Zone) -> tuple[list[Operation], list[Value]]:
-        """The operations that span a zone, with what shows that they belong together, and their texts."""
+        """Return the operations that bound a zone and those that prove they share a chain, and then their strings."""
         earliest, latest, head = zone
-        gets = [get for get in self.gets if self._head(self._held(get)) == head]
+        gets = [get for get in self.gets if self._head(self._observed_value(get)) == head]
         if not gets:
-            return self._made(head), [head]
-        chain = self._chain(max(map(self._held, gets), key=lambda value: len(value) if isinstance(value, str) else 0))
-        members = [*self._made(*chain.texts), *gets]
+            return self._writers_of(head), [head]
+        chain = self._chain(max(map(self._observed_value, gets), key=lambda value: len(value) if isinstance(value, str) else 0))
+        members = [*self._writers_of(*chain.texts), *gets]
         ends = [one for one in members if earliest == one.completed][:1]
         if latest >= 0 and not (ends and ends[0].invoked == latest):
             ends += [one for one in members if one.invoked == latest][:1]
-        appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]  # type: ignore[index]  # texts have one
-        return [*self._made(head), *ends, *([chain.longest] if appended else [])], [head, *appended]
+        # an append's argument is a pair
+        appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]  # type: ignore[index]
+        return [*self._writers_of(head), *ends, *([chain.longest] if appended else [])], [head, *appended]
 
 
 @dataclass(frozen=True)
 class Glimpse(Specification):
-    """A key of which only some texts count: `shown` says what the value that each get returned has of these.
+    """A model of one key that is projected onto the strings in `texts`.
 
-    `ignored` are the functions that wrote others.  A value that is not `shown` can never have been there.
+    `shown` maps each get's result to its projection.  A result that is not in `shown` is impossible in every state.  `ignored` holds the
+    functions that wrote other strings.
     """
 
     store: KeyValue
@@ -271,16 +278,16 @@ class Glimpse(Specification):
 
     @property
     def name(self) -> str:
-        """That of the store."""
+        """The name of the original store."""
         return self.store.name
 
     @property
     def initial(self) -> State:
-        """What a missing key holds."""
+        """The projection of a missing key's value."""
         return (self.store.missing,) if self.store.missing in self.texts else ()
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """A put begins anew, an append adds its text, a get shows them all in their order."""
+        """Apply a put or an append to the sequence of strings, or check a get's projection against it."""
         assert isinstance(state, tuple)
         if call.function != "get":
             assert isinstance(call.argument, tuple)
@@ -292,22 +299,22 @@ class Glimpse(Specification):
         if seen is None:
             return Impossible("key {} can never have held {}", call.argument, call.result)
         whole = self.store.missing if call.result is None else call.result
-        if not self.ignored and _joined(seen) == whole:
-            return Refusal("key {} holds {}, not {}", call.argument, _joined(state), call.result)
+        if not self.ignored and _join(seen) == whole:
+            return Refusal("key {} holds {}, not {}", call.argument, _join(state), call.result)
         missing, more = ([text for text in one if text not in other] for one, other in ((state, seen), (seen, state)))
         if more and not missing:
             return Refusal("key {} does not hold {}, and the get shows it", call.argument, more[0])
         of = " and ".join(map(render, self.texts)).replace("{", "{{").replace("}", "}}")
         far = f"as far as {of} {'are' if len(self.texts) > 1 else 'is'} concerned, "
         if missing and not more:
-            far = far if "put" in self.ignored else ""  # which may have ended it
+            far = far if "put" in self.ignored else ""  # an ignored put may have overwritten the string
             return Refusal(f"{far}key {{}} holds {{}}, and the get does not show it", call.argument, missing[0])
-        return Refusal(f"{far}key {{}} holds {{}}, not {{}}", call.argument, _joined(state), _joined(seen))
+        return Refusal(f"{far}key {{}} holds {{}}, not {{}}", call.argument, _join(state), _join(seen))
 
     def pure(self, call: Call) -> bool:
-        """Gets are."""
+        """Return True for gets."""
         return call.function == "get"
 
 
-def _joined(texts: tuple[Value, ...]) -> Value:
+def _join(texts: tuple[Value, ...]) -> Value:
     return "".join(map(str, texts)) if all(isinstance(text, str) for text in texts) else texts[-1]

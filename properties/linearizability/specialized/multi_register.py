@@ -1,7 +1,7 @@
-"""Several registers: values that nobody wrote, which a look refutes, while a search would try every order of what is in flight first.
+"""Refute a multi-register history by reads of values that were never written.  The search would be slow to find these.
 
-Such a value was there at the beginning.  So nobody can have found it after somebody wrote the register, and no two can have found different
-ones; and where it is told what was there, it must be that.  All else is left to the search.  Cost: O(n).
+Such a value must be the key's initial value.  So it cannot be read after a write to the key has completed, all such reads must agree, and
+they must match the initial value if that is specified.  Everything else is left to the search.  Cost: O(n).
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ __all__ = ["conflict", "unwritten"]
 
 
 def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> Conflict | None:
-    """Transactions that cannot both have found or written what they did; None if there is nothing to be seen."""
-    overwritten: dict[Value, Operation] = {}  # who was the first to return that wrote it
+    """Return a conflict that involves a read of an unwritten value, or None.  This checker never proves a history valid."""
+    overwritten: dict[Value, Operation] = {}  # the first transaction to return that wrote each key
     for one in operations:
         if one.outcome is not FAIL:
-            for key, _value in _of(specification, one, WRITES):
+            for key, _value in _accesses(specification, one, WRITES):
                 if key not in overwritten or returned(one) < returned(overwritten[key]):
                     overwritten[key] = one
     begins = dict(specification.initial_values)
@@ -32,7 +32,7 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
         if known is not UNKNOWN:
             if known == value:
                 continue
-            others = tuple((other, held) for other, held in _of(specification, one, READS) if other != key)
+            others = tuple((other, held) for other, held in _accesses(specification, one, READS) if other != key)
             return Conflict((one,), why, MultiRegister(((key, known), *others)))
         why += ", so it can only have been there at the beginning"
         before, witness = found.setdefault(key, (value, one))
@@ -44,10 +44,10 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
 
 
 def unwritten(specification: MultiRegister, operations: Sequence[Operation]) -> Iterator[tuple[Operation, Value, Value]]:
-    """Who read a value that nobody wrote to its key, the key, and the value."""
-    written = {pair for one in operations if one.outcome is not FAIL for pair in _of(specification, one, WRITES)}
+    """Yield (operation, key, value) for each read of a value that was never written to its key."""
+    written = {pair for one in operations if one.outcome is not FAIL for pair in _accesses(specification, one, WRITES)}
     for one in operations:
-        for key, value in _of(specification, one, READS) if one.ok else ():
+        for key, value in _accesses(specification, one, READS) if one.ok else ():
             if (key, value) not in written:
                 yield one, key, value
 
@@ -55,8 +55,8 @@ def unwritten(specification: MultiRegister, operations: Sequence[Operation]) -> 
 WRITES, READS = ("write", "w"), ("read", "r")
 
 
-def _of(specification: MultiRegister, one: Operation, functions: tuple[str, str]) -> Iterator[tuple[Value, Value]]:
-    """The keys and values of what a transaction read, or wrote."""
+def _accesses(specification: MultiRegister, one: Operation, functions: tuple[str, str]) -> Iterator[tuple[Value, Value]]:
+    """Yield the (key, value) pairs of a transaction's micro-operations with one of these function names."""
     for function, key, value in specification.parts(one.result if one.ok and one.result else one.argument):
         if function in functions:
             yield key, value

@@ -1,20 +1,19 @@
-"""Priority queues whose values are all different: linearizable or not in O(n log n).
+"""Check a priority queue with unique values in O(n log n).
 
-After the patterns that concern one value (see `lifetimes`) only one thing can be wrong: a value is polled although one of higher
-priority is inside.  A value is *certainly inside* from the return of its insert to the call of its poll, for ever if it is never polled.
-So a poll of v, which cannot take effect before the insert of v was called, needs a moment at which no value of higher priority is
-certainly inside; and one that found nothing needs a moment at which no value is.  That suffices: let each poll take effect at the first
-such moment.  A higher value that is polled later than it might have been was delayed by still higher ones, which are certainly inside
-until then and so keep v waiting as well.  (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581; LiMo, PLDI 2025, arXiv 2509.17795.)
+After the single-value checks in `value_intervals.py`, only one violation remains: a value is polled while a value of higher priority is
+inside.  A value is *certainly inside* from the return of its insert to the call of its poll, or forever if it is never polled.  A poll of v
+needs a moment, after the call of v's insert, at which no higher value is certainly inside.  A poll that found the queue empty needs a
+moment at which no value is.
 
-One sweep in the order of time keeps the values that are certainly inside in a heap.  What a poll asks for is the *lowest* priority that
-the first of them had since some moment.  Of the moments at which the first was another than before, only those matter after which
-none was as low again; they lie on a stack, where bisection finds the one that is asked for.  That nothing was found is to find a value of
-the lowest priority of all.  Values that were polled while others were first stay in the heap until they are first themselves; a second heap
-says which these are.  Cost: O(n log n), on what is at hand: neither all values nor all moments are sorted.
+This is also sufficient.  Linearize each poll at its first such moment.  If that delays the poll of a higher value, then still higher values
+were certainly inside, and they delay v too (Lee & Mathur, OOPSLA 2025, arXiv 2410.04581, and LiMo, PLDI 2025, arXiv 2509.17795).
 
-Pending polls took values that stay, or nothing.  If all that stay may have stayed, the history is linearizable; if it is not even
-without any of them, then not at all, since containers are closed under projection; otherwise this monitor does not decide.
+One sweep over time keeps the values that are certainly inside in a heap.  A second heap holds lazy deletions.  Each poll asks for the
+*lowest* priority that the top of the heap has had since some moment.  A monotonic stack answers that by bisection.  An empty result counts
+as a value of the lowest priority.
+
+A pending poll removed one of the values that no completed poll returned, or nothing.  The history is valid if all those values can have
+stayed, and invalid if it has a violation even without them.  Otherwise the search must decide.
 """
 
 from __future__ import annotations
@@ -35,30 +34,30 @@ __all__ = ["conflict", "disappointed", "first_disappointed"]
 
 
 def conflict(specification: PriorityQueue, operations: Sequence[Operation], sweeps: Any = None) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if it cannot tell.
+    """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide.
 
-    `sweeps` is the module of that name where it may be used: the answer is the same.
+    `sweeps` is the module `compiled.sweeps`, or None to use Python.  The result is the same.
     """
-    lives = lifetimes(specification, operations)
-    if not isinstance(lives, Lifetimes):
-        return refuted(specification, operations, conflict) if lives is None else lives
+    intervals = lifetimes(specification, operations)
+    if not isinstance(intervals, Lifetimes):
+        return refuted(specification, operations, conflict) if intervals is None else intervals
     try:
-        puts = lives.puts
-        ranks = _ranks([puts[place].argument for place in lives.order], greatest_first=specification.greatest_first)
+        puts = intervals.puts
+        ranks = _ranks([puts[place].argument for place in intervals.order], greatest_first=specification.greatest_first)
     except TypeError:
-        return None  # values that do not compare, of which the specification speaks
+        return None  # the values are not comparable, which the specification reports
     find = disappointed if sweeps is None else sweeps.disappointed
-    found = _judge(lives, ranks, find)
-    if not lives.pending or not lives.staying:
+    found = _check(intervals, ranks, find)
+    if not intervals.pending or not intervals.staying:
         return found or NONE
-    return _judge(lives.without_staying(), ranks, find) if found else NONE
+    return _check(intervals.without_staying(), ranks, find) if found else NONE
 
 
 def _ranks(values: Sequence[Any], *, greatest_first: bool) -> Sequence[int]:
-    """A number for each value, the less the higher its priority.
+    """Return an integer for each value.  A smaller integer means a higher priority.
 
     Raises:
-        TypeError: values do not compare.
+        TypeError: the values are not comparable.
     """
     if {*map(type, values)} <= {int}:
         return [-value for value in values] if greatest_first else values
@@ -68,39 +67,49 @@ def _ranks(values: Sequence[Any], *, greatest_first: bool) -> Sequence[int]:
     return ranks
 
 
-def _judge(lives: Lifetimes, ranks: Sequence[int], find: Callable[[Lifetimes, Sequence[int]], int]) -> Conflict | None:
-    """As if pending polls had not happened."""
-    place = find(lives, ranks)
+def _check(intervals: Lifetimes, ranks: Sequence[int], find: Callable[[Lifetimes, Sequence[int]], int]) -> Conflict | None:
+    """Return the first conflict, assuming that no pending poll took effect."""
+    place = find(intervals, ranks)
     if place < 0:
         return None
-    begins, ends = lives.put_returned, lives.ends()
-    if place >= len(lives.takes):
-        return empty_conflict(lives, begins, ends)
-    return _explain(lives, begins, ends, [other for other in range(len(begins)) if ranks[other] < ranks[place]], place)
+    begins, ends = intervals.put_returned, intervals.ends()
+    if place >= len(intervals.takes):
+        return empty_conflict(intervals, begins, ends)
+    return _explain(intervals, begins, ends, [other for other in range(len(begins)) if ranks[other] < ranks[place]], place)
 
 
-def disappointed(lives: Lifetimes, ranks: Sequence[int]) -> int:
-    """The first poll to return that has no moment: its place, or a greater number than any if it found nothing; -1: each has one."""
-    events = array("q", [0]) * (lives.last + 2)
-    for number, (begin, end) in enumerate(zip(lives.put_returned, lives.ends(), strict=True), 1):
+def disappointed(intervals: Lifetimes, ranks: Sequence[int]) -> int:
+    """Return the index of the first poll to return that has no valid linearization point, or -1.
+
+    Polls that found the queue empty are numbered after all others.
+    """
+    events = array("q", [0]) * (intervals.last + 2)
+    for number, (begin, end) in enumerate(zip(intervals.put_returned, intervals.ends(), strict=True), 1):
         if begin < end:
             events[begin], events[end] = number, -number
-    for number, returned in enumerate(chain(lives.take_returned, lives.empty_returned), len(lives.put_called) + 1):
+    for number, returned in enumerate(chain(intervals.take_returned, intervals.empty_returned), len(intervals.put_called) + 1):
         events[returned] = number
-    polls = [*map(max, lives.put_called, lives.take_called), *lives.empty_called]
-    return first_disappointed(events, ranks, len(lives.put_called), polls, len(lives.takes), max(ranks, default=0) + 1)
+    polls = [*map(max, intervals.put_called, intervals.take_called), *intervals.empty_called]
+    return first_disappointed(events, ranks, len(intervals.put_called), polls, len(intervals.takes), max(ranks, default=0) + 1)
 
 
 def first_disappointed(events: Sequence[int], ranks: Sequence[int], values: int, polls: Sequence[int], taken: int, nothing: int) -> int:
-    """As `disappointed`; so that it can be compiled (`properties/linearizability/compiled/sweeps.py`), it is given numbers only.
+    """Sweep the events, and return the index of the first poll that has no valid linearization point, or -1.
 
-    `events` says what each event is: n if value n - 1 of so many `values` is certainly inside from then on, -n if it is no more, and
-    n + 1 + `values` if poll n returned; 0 if it does not matter.  `polls` are the events after which polls may have taken effect: first
-    those that `taken` values were given to, then those that found `nothing`, which is greater than all `ranks`.
+    The arguments are plain integers so that `compiled/sweeps.py` can compile this function.
+
+    Args:
+        events: For each event index, n if value n - 1 becomes certainly inside, -n if it stops being so, `values` + 1 + n if poll n
+            returns, or 0.
+        ranks: Each value's rank.  Smaller ranks are polled first.
+        values: The number of values.
+        polls: For each poll, the event after which it may take effect.
+        taken: The number of polls that returned a value.  They come before those that found the queue empty.
+        nothing: The rank of an empty result, greater than all `ranks`.
     """
     inside = [nothing]
     gone = [nothing]
-    # The lowest priority that the first value had since each of these moments.
+    # A monotonic stack: the lowest priority that the top of the heap has had since each of these moments.
     since, lowest = [-1], [nothing]
     for event in range(len(events)):
         what = events[event]
@@ -139,11 +148,11 @@ def first_disappointed(events: Sequence[int], ranks: Sequence[int], values: int,
     return -1
 
 
-def _explain(lives: Lifetimes, begins: Sequence[int], ends: Sequence[int], higher: Sequence[int], place: int) -> Conflict:
-    """The value that was polled, and values of higher priority, one of which always was inside."""
-    low, high = max(lives.take_called[place], lives.put_called[place]), lives.take_returned[place]
+def _explain(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[int], higher: Sequence[int], place: int) -> Conflict:
+    """Build the conflict from the polled value and enough higher values to cover its whole poll."""
+    low, high = max(intervals.take_called[place], intervals.put_called[place]), intervals.take_returned[place]
     inside = [higher[at] for at in covering([begins[at] for at in higher], [ends[at] for at in higher], low, high)]
-    members = [lives.put(at) for at in inside] + [lives.takes[at] for at in inside if at < len(lives.takes)]
-    put, take = lives.put(place), lives.takes[place]
+    members = [intervals.put(at) for at in inside] + [intervals.takes[at] for at in inside if at < len(intervals.takes)]
+    put, take = intervals.put(place), intervals.takes[place]
     why = f"there was a value of higher priority than {render(take.result)} in it all the time"
     return Conflict((*members, put, take), why)

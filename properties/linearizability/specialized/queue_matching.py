@@ -1,35 +1,32 @@
-"""FIFO queues in which values occur again: a search that does not mind how long the queue is.
+"""Check a FIFO queue with repeated values, by a search whose cost does not depend on the queue's length.
 
-A search over states of the queue has to say in which order concurrent enqueues took effect, and learns whether that was right when
-their values come out, which may be thousands of operations later.  So this one asks position by position instead: **which enqueue put
-the n-th value in, and which dequeue took it?**  What is put in n-th is taken n-th, so both have the same value, and whatever is wrong shows
-within a few positions.
+A search over queue states must guess the order of concurrent enqueues, and learns whether it was right only when the values come out,
+perhaps thousands of operations later.  This search instead goes position by position: **which enqueue inserted the n-th value, and which
+dequeue removed it?**  Both must have the same value, so a wrong guess shows within a few positions.
 
-**What is allowed.**  Let the pairs (e1, d1), (e2, d2), ... be in the order of their positions, and a dequeue z that found nothing stand
-between two of them: all of the pairs before it comes before it, all of the others after it.  Besides, ei comes before ej and di before dj
-for i < j, and ei before di.  This and real time make an order if and only if nothing that must come later by it returned before what must
-come earlier was called.  (A circle with two steps of real time, from a to b and from c to d, has a shorter one: a returned before d was
-called, or c before b.  So one with a single such step is enough.)  At each position that is asked of everything that is left:
+**Constraints.**  Let (e1, d1), (e2, d2), ... be the pairs in position order.  Then ei precedes di, and for i < j, ei precedes ej and di
+precedes dj.  An empty dequeue z lies between two pairs, after all earlier pairs and before all later ones.  These constraints are
+compatible with real time if and only if no operation returned before one that must precede it was called.  (A cycle with two real-time
+edges, a to b and c to d, has a shorter one, because a returned before d was called or c before b.)  So at each position:
 
-- the next enqueue was called before anything that is left returned;
-- the next dequeue was called before any dequeue that is left returned;
-- a z that stands here was called before anything that is left returned, and all dequeues so far before any enqueue that is left did.
+- The next enqueue was called before any remaining operation returned.
+- The next dequeue was called before any remaining dequeue returned.
+- A z placed here was called before any remaining operation returned, and every dequeue so far was called before any remaining enqueue
+  returned.
 
-Enqueues that are left in the end stay in the queue, in the order of their calls.  A pending enqueue may be left out, and a pending dequeue
-may be left out or have taken whatever was there.
+Enqueues that remain at the end stay in the queue, in call order.  A pending enqueue may be left out.  A pending dequeue may be left out or
+remove any value.
 
-**What need not be tried.**  Of two enqueues of one value that could be next, the one that returned first is next: in any order that takes
-the other, the two can change places.  Likewise two dequeues, if that one was also called first or nothing that is left found nothing.
-A z stands as early as it can, where it minds nobody.  So the search branches over different values only, and configurations that
-failed are remembered: there are as many as positions, times what concurrency allows.
+**Pruning.**  Of two possible enqueues of the same value, only the first to return is tried, because the two can be swapped.  The same holds
+for two dequeues, if the first to return was also called first or no empty dequeue remains.  A z is placed as early as possible.  So the
+search branches only on distinct values, and it caches failed configurations.
 
-**What is wrong** would take long to find where there are many clients, since everything before it is tried as well.  But values can be
-forgotten: in an order of all operations those on some values are an order of theirs, as both halves of a pair have one value.  So if the
-search fails or takes long, what it was waiting for is looked at together with each other value.  (Alone they were looked at before:
-`repeated_values.py`.)
+**Finding violations.**  With many clients, refuting a history would need long backtracking.  But a linearizable history stays so when
+projected onto some of its values.  So if the search fails or is slow, each value that it was stuck on is checked together with each other
+value.  `repeated_values.py` has already checked each value alone.
 
-Cost: O(n log n) with few clients.  The algorithm is ours; `tests/properties/linearizability/test_queue_matching.py` holds it against the
-search.
+Cost: O(n log n) with few clients.  The algorithm is Killpoint's own.  `tests/properties/linearizability/test_queue_matching.py` compares it
+with the general search.
 """
 
 from __future__ import annotations
@@ -51,19 +48,19 @@ from .value_projection import Values
 __all__ = ["Pairs", "conflict"]
 
 PER_OPERATION, AT_LEAST = 16, 50_000
-"""Configurations that are looked at, for each operation and in all, before this gives up."""
+"""The search gives up after `AT_LEAST` configurations plus `PER_OPERATION` for each operation."""
 
 FIRST = 2
-"""How many for each operation, before values are looked at in twos: an order that is there is mostly found without a wrong turn."""
+"""The configurations per operation to try before checking pairs of values.  A valid history rarely needs backtracking."""
 
 SOON = (1, 32)
-"""How many returns from the first on that was not explained are looked at, before all are."""
+"""How many returns from the stuck point to include in the prefixes that are checked before the whole history."""
 
 
 def conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict | None:
-    """Operations that are wrong together, up to the first return that nothing explains; none if all is right; None if it cannot tell.
+    """Return a conflict that ends at the first unexplained return, `NONE` if the history is linearizable, or None if undecided.
 
-    All operations put a value in or take one, and no value by itself is wrong.
+    All operations must be well-formed enqueues or dequeues, and each value must be valid by itself.
     """
     pairs = Pairs(specification, operations)
     if pairs.search(FIRST * len(operations) + 1):
@@ -72,14 +69,14 @@ def conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Confl
     stuck = bisect_left(ends, pairs.farthest)
     for count in (*SOON, len(ends)):
         known = until(operations, ends[min(stuck + count, len(ends)) - 1], inclusive=True)
-        if wrong := _in_twos(specification, Values(specification, known), pairs):
-            return _told(specification, wrong)
+        if wrong := _check_value_pairs(specification, Values(specification, known), pairs):
+            return _shortest_conflict(specification, wrong)
     found = Pairs(specification, operations).search()
-    return None if found is None else NONE if found else _told(specification, operations)
+    return None if found is None else NONE if found else _shortest_conflict(specification, operations)
 
 
-def _in_twos(specification: FifoQueue, values: Values, pairs: Pairs) -> list[Operation]:
-    """The operations on two values that are wrong together, one of them of what these pairs were waiting for; none if none were found."""
+def _check_value_pairs(specification: FifoQueue, values: Values, pairs: Pairs) -> list[Operation]:
+    """Return the operations of two values that conflict, one of which `pairs` was stuck on.  Return [] if none are found."""
     left = AT_LEAST
     for value in dict.fromkeys(map(values.of, pairs.waiting())):
         for other in [*values.members]:
@@ -91,12 +88,12 @@ def _in_twos(specification: FifoQueue, values: Values, pairs: Pairs) -> list[Ope
     return []
 
 
-def _told(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict:
-    """What was known of these operations, which are wrong, at the first return that nothing explains."""
+def _shortest_conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict:
+    """Build a conflict from the shortest invalid prefix of these invalid operations."""
     ends = sorted(one.completed for one in operations if one.completed is not None)
     pairs = Pairs(specification, operations)
     pairs.search(FIRST * len(operations))
-    # Whoever passes all returns before one explains what was known until then; and what is wrong mostly shows soon.
+    # The prefix before the stuck return is valid, and the violation is usually near, so gallop forward and then bisect.
     low, high, step = bisect_left(ends, pairs.farthest), len(ends) - 1, 1
     while low < high:
         middle = min(low + step, high) - 1 if step else (low + high) // 2
@@ -109,7 +106,7 @@ def _told(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict
 
 
 def _deepest(specification: FifoQueue, operations: Sequence[Operation], known: Sequence[Operation], end: int) -> Deepest | None:
-    """An order of what had returned before, and the dequeue that it does not explain."""
+    """Return a linearization of the prefix before the event `end`, with the operation that returns at `end` as the stuck one."""
     pairs = Pairs(specification, until(operations, end, inclusive=False))
     if not pairs.search():
         return None
@@ -118,7 +115,7 @@ def _deepest(specification: FifoQueue, operations: Sequence[Operation], known: S
     placed: list[Operation] = []
     inside: deque[Value] = deque()
     for one in pairs.order():
-        if one.id == stuck.id:  # it may have taken something, but not what it says
+        if one.id == stuck.id:  # the prefix let it remove a value other than its real result
             break
         placed.append(named[one.id])
         if one.function in specification.puts:
@@ -132,13 +129,13 @@ def _deepest(specification: FifoQueue, operations: Sequence[Operation], known: S
 
 
 class Left(NamedTuple):
-    """What is left of operations in the order of their calls: none before `low`, and from there on all but the bits of `gone`."""
+    """The remaining operations of a list in call order: those from index `low` on, except the bits set in `gone`."""
 
     low: int = 0
     gone: int = 0
 
     def without(self, place: int) -> Left:
-        """The same without this one."""
+        """Return this set without the operation at index `place`."""
         low, gone = self.low, self.gone | 1 << place - self.low
         while gone & 1:
             low, gone = low + 1, gone >> 1
@@ -146,10 +143,10 @@ class Left(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """What is left of enqueues, of dequeues, and of those that found nothing.
+    """A search position: the remaining enqueues, dequeues and empty dequeues.
 
-    `guesses` has a bit for each pending enqueue that happened, `pending_takes` says how many pending dequeues took something, those that
-    were called first; and `latest` when the last dequeue so far was called.
+    `guesses` has a bit for each pending enqueue that was used.  `pending_takes` counts the pending dequeues used, in call order.  `latest`
+    is the latest call among the placed dequeues.
     """
 
     puts: Left = Left()
@@ -161,7 +158,7 @@ class Configuration(NamedTuple):
 
 
 class _Column:
-    """Operations of one kind in the order of their calls, with their times side by side."""
+    """Operations of one kind in call order, with parallel lists of their call and return events."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         self.operations = operations
@@ -169,7 +166,7 @@ class _Column:
         self.ends = [*map(returned, operations)]
 
     def first(self, left: Left) -> tuple[int, list[int]]:
-        """The first return of those that are left, and which of them were called before it."""
+        """Return the earliest return among the remaining operations, and the indices of those called before it."""
         calls, ends, (low, gone) = self.calls, self.ends, left
         least, found = NEVER, []
         for place in range(low, len(calls)):
@@ -183,11 +180,11 @@ class _Column:
 
 
 Step: TypeAlias = tuple[Operation, ...]
-"""An enqueue with its dequeue, or a finding of nothing alone."""
+"""An enqueue with its dequeue, or a single empty dequeue."""
 
 
 class Pairs:
-    """The search for pairs.  `farthest` is the last return that some configuration waits for."""
+    """The search for a matching of enqueues to dequeues.  `farthest` is the latest return at which it has been stuck."""
 
     def __init__(self, specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> None:
         ordered = sorted(operations, key=attrgetter("invoked"))
@@ -208,17 +205,17 @@ class Pairs:
         self._stuck = Configuration()
 
     def search(self, looks: int | None = None) -> bool | None:
-        """True: there is an order; False: there is none; None: it takes more than so many looks to tell."""
+        """Return whether a linearization exists, or None if that takes more than `looks` configurations."""
         failed: set[Configuration] = set()
         frames: list[tuple[Configuration, int, list[tuple[Step, Configuration]]]] = []
         at = Configuration()
         for _ in range(self._looks if looks is None else looks):
             if at not in failed:
-                here = self._emptied(at)
+                here = self._place_empties(at)
                 if here.takes.low == len(self._takes.calls) and here.empties.low == len(self._empties.calls):
                     self._end = here
                     return True
-                frames.append((at, len(self._path), self._following(here)))
+                frames.append((at, len(self._path), self._next_pairs(here)))
             while frames and not frames[-1][2]:
                 failed.add(frames.pop()[0])
             if not frames:
@@ -229,8 +226,8 @@ class Pairs:
             self._path.append(step)
         return None
 
-    def _emptied(self, at: Configuration) -> Configuration:
-        """The same, after everything that can have found the queue empty here."""
+    def _place_empties(self, at: Configuration) -> Configuration:
+        """Place every empty dequeue that can go here, and return the resulting configuration."""
         puts, _open = self._puts.first(at.puts)
         takes, _open = self._takes.first(at.takes)
         while True:
@@ -244,19 +241,19 @@ class Pairs:
             self._path.append((self._empties.operations[found],))
             at = at._replace(empties=at.empties.without(found))
 
-    def _following(self, at: Configuration) -> list[tuple[Step, Configuration]]:
-        """The pairs that can be next, the likeliest last, and what they leave."""
+    def _next_pairs(self, at: Configuration) -> list[tuple[Step, Configuration]]:
+        """Return each pair that can come next, with its resulting configuration.  The most promising is last."""
         first_put, open_puts = self._puts.first(at.puts)
         first_take, open_takes = self._takes.first(at.takes)
         first_empty, _open = self._empties.first(at.empties)
         taking = min(first_take, first_empty)
         least = min(first_put, taking)
-        givers: dict[Value, int] = {}
+        enqueue_by_value: dict[Value, int] = {}
         for place in sorted(open_puts, key=self._puts.ends.__getitem__):
             if self._puts.calls[place] <= least:
-                givers.setdefault(self._puts.operations[place].argument, place)
+                enqueue_by_value.setdefault(self._puts.operations[place].argument, place)
         found: list[tuple[Step, Configuration]] = []
-        # When the first dequeue of each value was called that could be next.
+        # For each value, the earliest call among the dequeues offered so far.
         called: dict[Value, int] = {}
         for place in sorted(open_takes, key=self._takes.ends.__getitem__):
             take, call = self._takes.operations[place], self._takes.calls[place]
@@ -265,8 +262,8 @@ class Pairs:
                 continue
             called[take.result] = min(call, known)
             left = at._replace(takes=at.takes.without(place), latest=max(at.latest, call))
-            if take.result in givers:
-                put = givers[take.result]
+            if take.result in enqueue_by_value:
+                put = enqueue_by_value[take.result]
                 found.append(((self._puts.operations[put], take), left._replace(puts=at.puts.without(put))))
             elif unused := self._pending_by_value.get(take.result, 0) & ~at.guesses:
                 bit = unused & -unused
@@ -277,20 +274,20 @@ class Pairs:
             take = self._pending_takes[at.pending_takes]
             if take.invoked <= taking:
                 left = at._replace(pending_takes=at.pending_takes + 1, latest=max(at.latest, take.invoked))
-                for value, put in givers.items():
+                for value, put in enqueue_by_value.items():
                     known = called.get(value, NEVER)
                     if known == NEVER or (first_empty < NEVER and take.invoked < known):
                         found.append(((self._puts.operations[put], take), left._replace(puts=at.puts.without(put))))
         return found[::-1]
 
     def waiting(self) -> list[Operation]:
-        """The operations that were open where it came no farther."""
+        """Return the operations that were open at the farthest point reached."""
         at = self._stuck
         columns = ((self._puts, at.puts), (self._takes, at.takes), (self._empties, at.empties))
         return [column.operations[place] for column, left in columns for place in column.first(left)[1]]
 
     def order(self) -> list[Operation]:
-        """The operations in the order that was found, those that stay in the queue included."""
+        """Return the linearization found, including the enqueues whose values stay in the queue."""
         found: list[tuple[int, int, Operation]] = []
         putting = taking = -1
         for put, *takes in self._path:
@@ -298,7 +295,7 @@ class Pairs:
                 putting = max(putting, put.invoked)
                 taking = max(taking, putting, takes[0].invoked)
                 found += [(putting, len(found), put), (taking, len(found) + 1, takes[0])]
-            else:  # it found nothing
+            else:  # an empty dequeue
                 putting = taking = max(putting, taking, put.invoked)
                 found.append((putting, len(found), put))
         low, gone = self._end.puts

@@ -1,21 +1,20 @@
-"""Registers with unique written values: linearizable or not in O(n log n), however concurrent (Gibbons & Korach 1997).
+"""Check a register with unique written values in O(n log n), at any concurrency (Gibbons & Korach 1997).
 
-Group the operations by value: its write, and the reads that returned it.  Let f be the first return in the group and s the last
-call.  If f < s the value must have been in the register during all of [f, s], a **forward zone**; otherwise the whole group
-fits at one moment, which may be any in [s, f], a **backward zone**.  The history is linearizable if and only if
+Group each write with the reads of its value.  Let f be the first return in the group and s the last call.  If f < s, the register must hold
+the value throughout [f, s], a **forward zone**.  Otherwise the whole group can take effect at any one moment in [s, f], a **backward
+zone**.  The history is linearizable if and only if:
 
-- no read returns a value before that value's write is called (or one that is never written),
+- every read's value is written, and the read does not return before that write is called,
 - no two forward zones overlap, and
 - no backward zone lies inside a forward one.
 
-The initial value counts as written before everything.  Pending reads say nothing; a pending write happened only if somebody
-read its value, and then it never returns.  So crashed clients cost nothing here.
+The initial value counts as written before all events.  Pending reads are ignored.  A pending write matters only if its value was read, and
+is treated as never returning.  So crashed clients add no cost.
 
-A violation involves the operations that span two zones, six at most.  They alone are an unlinearizable history, since their zones
-are the same; so a history of any length is explained by six operations or fewer.  To these comes, for each read among them, the write
-that had returned last when it began: it excludes nothing more, but what a register holds then is what people expect to be told.
+A violation involves at most six operations, which bound two zones.  They have the same zones by themselves, so they form a small
+non-linearizable history.  For context, the conflict also includes the last write that returned before each of its reads began.
 
-Guarded by a differential test against the search.
+A differential test compares this checker with the search.
 """
 
 from __future__ import annotations
@@ -35,21 +34,21 @@ from .result import NEVER, NONE, Conflict, returned
 __all__ = ["INVOKED_LATER", "NEVER_WRITTEN", "Conflict", "Zone", "Zones", "conflict", "in_its_time", "overlap"]
 
 NEVER_WRITTEN = "nobody wrote"
-"""How the reason begins for a value that was read and never written."""
+"""The start of the reason for a read of a value that was never written."""
 
 INVOKED_LATER = "was invoked"
-"""How the reason ends for a value that was read before somebody began to write it."""
+"""The end of the reason for a read that returned before its write began."""
 
 BEGINNING = -1
-"""When the initial value was written."""
+"""The event index at which the initial value counts as written."""
 
 Zone: TypeAlias = tuple[int, int, Value]
-"""When the first of a value's operations returned, and when the last was called, and the value.  Forward if in this order."""
+"""A value's zone: (first return, last call, value).  It is a forward zone if the first return is the earlier event."""
 
 
 @dataclass(slots=True)
 class Zones:
-    """Zones side by side.  Numbers are in arrays, since what is looked at again and again should not lie all over the memory."""
+    """A list of zones, stored as parallel arrays for memory locality."""
 
     first: array[int] = field(default_factory=lambda: array("q"))
     last: array[int] = field(default_factory=lambda: array("q"))
@@ -60,16 +59,16 @@ class Zones:
 
     @classmethod
     def of(cls, zones: Sequence[Zone]) -> Zones:
-        """These, one after another."""
+        """Build the arrays from a sequence of zones."""
         first, last, values = zip(*zones, strict=True) if zones else ((), (), ())
         return cls(array("q", first), array("q", last), [*values])
 
 
 def conflict(specification: Specification, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found; one without operations if there is none; None if this monitor does not apply.
+    """Return the first conflict, `NONE` if the history is linearizable, or None if this checker does not apply.
 
-    It applies to a `Register` (or a `CasRegister` without compare-and-sets) whose written values are all different, and
-    different from the initial one.
+    It applies to a `Register`, or a `CasRegister` without cas operations, if the written values differ from each other and from the initial
+    value.
     """
     if isinstance(specification, Independent):
         found = conflict(specification.each, [specification.inner(operation) for operation in operations])
@@ -77,7 +76,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
         return found and found._replace(operations=tuple(outer[operation.id] for operation in found.operations))
     if not isinstance(specification, Register | CasRegister):
         return None
-    # Columns side by side, a place for each value: dictionaries of their own would be looked up three times as often.
+    # Use parallel lists with one index per value.  Separate dictionaries would need three times as many lookups.
     places: dict[Value, int] = {}
     written: list[int] = []
     first: list[int] = []
@@ -123,7 +122,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
         first[place] = written[place] = BEGINNING
     if any(map(lt, first, written)):
         return _too_early(operations, [*places], first, written)
-    # A write that nobody read makes a backward zone; one that is pending as well excludes nothing.
+    # An unread write forms a backward zone.  If it is also pending, it conflicts with nothing.
     clash = overlap(Zones(array("q", first), array("q", last), [*places]))
     if clash is None:
         return NONE
@@ -134,7 +133,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
 
 
 def _too_early(operations: Sequence[Operation], values: Sequence[Value], first: Sequence[int], written: Sequence[int]) -> Conflict:
-    """A read of a value that nobody wrote, or else one that returned before its value's write was called."""
+    """Build the conflict for a read of an unwritten value, or else for a read that returned before its write was called."""
     writes = _writes(operations)
     if NEVER in written:
         value = values[written.index(NEVER)]
@@ -146,14 +145,13 @@ def _too_early(operations: Sequence[Operation], values: Sequence[Value], first: 
 
 
 def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:
-    """Two zones that exclude each other, if there are any, and why.
+    """Return two zones that exclude each other and the reason, or None.
 
-    Zones are looked at in the order in which they begin, whether with a return (forward) or a call (backward).  One clashes with a
-    forward zone that began before it if the first of its operations had returned before that zone's end: a forward zone then
-    overlaps it, a backward one lies inside.
+    The zones are scanned in order of their start.  A zone conflicts with an earlier forward zone if its first return precedes that zone's
+    end.  A forward zone then overlaps the earlier one, and a backward zone lies inside it.
     """
     first, last = zones.first, zones.last
-    # A call of min would take three times as long.
+    # Calling `min` would take three times as long.
     begins = [returned if returned < called else called for returned, called in zip(first, last, strict=True)]
     latest, holder = BEGINNING, -1
     for place in sorted(range(len(begins)), key=begins.__getitem__):
@@ -169,7 +167,7 @@ def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:
 
 
 def in_its_time(found: Conflict, writes: Mapping[Value, Operation]) -> Conflict:
-    """With the write that had returned last before each read began."""
+    """Add to a conflict the last write that returned before each of its reads began."""
     done = {write.completed: write for write in writes.values() if write.outcome is Outcome.OK}
     reads = [operation for operation in found.operations if operation.function == "read"]
     latest = (max((end for end in done if end is not None and end < read.invoked), default=None) for read in reads)
@@ -180,12 +178,12 @@ def in_its_time(found: Conflict, writes: Mapping[Value, Operation]) -> Conflict:
 
 
 def _writes(operations: Sequence[Operation]) -> dict[Value, Operation]:
-    """The writes by their values."""
+    """Map each written value to its write."""
     return {operation.argument: operation for operation in operations if operation.function == "write"}
 
 
 def _reads(operations: Sequence[Operation], *values: Value) -> dict[Value, list[Operation]]:
-    """The reads that returned each of these values."""
+    """Map each of these values to the completed reads that returned it."""
     found: dict[Value, list[Operation]] = {value: [] for value in values}
     for one in operations:
         if one.function == "read" and one.completed is not None and one.result in found:
@@ -194,7 +192,7 @@ def _reads(operations: Sequence[Operation], *values: Value) -> dict[Value, list[
 
 
 def _span(write: Operation | None, reads: Sequence[Operation]) -> tuple[Operation, ...]:
-    """The operations that span a value's zone: its write, if it has one, the last to be called and the first to return."""
+    """Return the operations that bound a value's zone: its write, if any, the last to be called, and the first to return."""
     members = [*reads] if write is None else [write, *reads]
     ends = {} if write is None else {write.id: write}
     latest = max(members, key=lambda member: member.invoked)

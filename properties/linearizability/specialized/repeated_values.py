@@ -1,9 +1,8 @@
-"""Containers in which values repeat: what is wrong with them for all that, found without a search.
+"""Find violations in containers with repeated values, without the general search.
 
-Where it is not known who took what, the monitors of containers do not apply.  But values can be forgotten (see `value_projection.py`).  So
-each is
-looked at alone, which has no order to mind: was more of it taken than there was?  And those that occur once go to the monitor by
-themselves.  Cost: O(n log n).
+The container checkers need unique values, but a history can be projected onto some of its values (see `value_projection.py`).  So each
+value is checked alone, for being removed more often than it was inserted.  Then the values that were inserted only once go to the normal
+checker.  Cost: O(n log n).
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ __all__ = ["refuted"]
 def refuted(
     specification: Container | UnorderedQueue, operations: Sequence[Operation], decide: Callable[..., Conflict | None]
 ) -> Conflict | None:
-    """Operations that are wrong together, if any are found; `decide` is the monitor for values that are all different."""
+    """Return a conflict, or None if none is found.  `decide` is the checker for unique values."""
     if not understood(specification, operations):
         return None
     values = Values(specification, operations)

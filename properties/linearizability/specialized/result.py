@@ -1,4 +1,4 @@
-"""What a log-linear monitor answers: a few operations that exclude each other, or that there are none."""
+"""The result type of the specialized checkers."""
 
 from __future__ import annotations
 
@@ -11,27 +11,25 @@ from ..search import Deepest
 __all__ = ["NEVER", "NEVER_ADDED", "NEVER_PUT", "NONE", "Conflict", "returned"]
 
 NEVER = 1 << 62
-"""Later than every event: the return of an operation that is pending for ever.  An integer, since those compare fastest."""
+"""The return time of a pending operation, later than every event.  It is an integer because integers compare fastest."""
 
 NEVER_PUT, NEVER_ADDED = "nobody put {} in", "nobody added {}"
-"""Why nobody can have found a value in a queue or a stack, and in a set."""
+"""The reasons for observing a value that was never inserted into a container, or never added to a set."""
 
 
 class Conflict(NamedTuple):
-    """Operations that together cannot be linearized (none: the history can), and why.
+    """A set of operations that cannot be linearized together.  An empty one (`NONE`) means that the history is linearizable.
 
-    They are refuted by `specification`, where one is given, instead of the history's own: by a register that begins with what it held
-    before the first of them, say, or by a set of which only two elements count.  It is such that an order of the whole history would
-    give an order of these operations that it accepts, so that what it refutes is refuted.
+    A conflict has only a handful of operations for registers, sets, counters and key-value stores, however long the history is.  A cas
+    chain or a queue that is never empty can need many.  Their values are unique, so the search still refutes them in a few steps each.
+    `tests/properties/linearizability/test_specialized_cores.py` measures this.
 
-    `deepest` is how far an order comes, where the search would take too long to find it out again.
-
-    **How many.**  A handful for registers (six, and the writes before them: `zones`), sets, growing sets, counters and stores (eight,
-    or sixteen that are a whole history or the beginning of a value), whatever the history; a chain of compare-and-sets and a queue that was
-    never empty may take as many as are in it.  There is hardly a choice among those, since their values are all different and say who
-    followed whom, so that a search takes a few steps for each; `tests/properties/linearizability/test_specialized_cores.py` measures it,
-    with many pending
-    operations.
+    Attributes:
+        operations: The conflicting operations.
+        why: A short reason.
+        specification: A substitute model to check the operations against, such as a register with another initial value.  Any linearization
+            of the whole history must give an order of `operations` that this model accepts.
+        deepest: The longest partial linearization, if the search would be too slow to find it again.
     """
 
     operations: tuple[Operation, ...]
@@ -44,6 +42,6 @@ NONE = Conflict(())
 
 
 def returned(operation: Operation) -> int:
-    """When it returned, `NEVER` if it is pending."""
+    """Return the event index of an operation's completion, or `NEVER` if it is pending."""
     return NEVER if operation.completed is None else operation.completed
 

@@ -1,22 +1,20 @@
-"""Sets: whether a history is linearizable in one pass, for elements that were added and removed at most once.
+"""Check a set in O(n), if each element is added at most once and removed at most once.
 
-Elements have nothing to do with each other.  Of one that was added once and removed once, the operations come in this order:
+Elements are independent.  The operations on one element must be linearized in these phases::
 
-    found absent ..., add, found present ..., remove, found absent ...
+    found absent, add, found present, remove, found absent
 
-"Found present" are `contains -> true` and an add that changed nothing; "found absent" are `contains -> false` and a remove that
-changed nothing.  All that is open is on which side of the two changes an operation that found the element absent belongs.  Between
-the changes and what found it present there is an order if and only if none of them returned before one of an earlier phase was
-called; and each operation that found it absent must be able to come first (it was called before any of them returned) or last (it returned
-after all were called).  Of two such operations, one that must be last and one that may be first, the latter was called earlier, so
-they agree.
+A `contains` that returned true and an add that changed nothing find the element present.  A `contains` that returned false and a remove
+that changed nothing find it absent.  The middle three phases have an order if and only if no operation returned before one of an earlier
+phase was called.  Each operation that found the element absent must be able to go first (it was called before any of those returned) or
+last (it returned after all were called).  These choices never contradict each other, because one that may go first was called earlier than
+one that must go last.
 
-A remove that does not say whether it changed anything, or of which nobody knows whether it happened, either did so at the place above, or
-changed nothing; an add whose outcome nobody knows happened if the element was found present or successfully removed, and otherwise need
-not have happened.  Both are tried.  Where an element was added or removed twice this monitor does not apply to it, and the search
-decides.
+A remove with no boolean result or an unknown outcome either removed the element or changed nothing, and both cases are tried.  An add with
+an unknown outcome took effect if the element was found present or was removed, and can be left out otherwise.  If an element is added or
+removed twice, the search must decide.
 
-Source: Lee & Mathur, OOPSLA 2025, arXiv 2410.04581, for the principle.  Cost: O(n).
+Source of the principle: Lee & Mathur, OOPSLA 2025, arXiv 2410.04581.
 """
 
 from __future__ import annotations
@@ -30,38 +28,38 @@ from .result import NEVER, NEVER_ADDED, NONE, Conflict, returned
 __all__ = ["conflict"]
 
 
-def conflict(specification: Set, operations: Sequence[Operation]) -> Conflict | None:  # noqa: ARG001  # as all monitors
-    """The first conflict found, one without operations if there is none, None if an element was added or removed twice."""
-    doubtful = _doubtful(operations)
-    if not doubtful:
-        return None if doubtful is None else NONE
-    members: dict[Value, list[Operation]] = {value: [] for value in doubtful}
+def conflict(specification: Set, operations: Sequence[Operation]) -> Conflict | None:  # noqa: ARG001  # all checkers have this signature
+    """Return the first conflict, or `NONE`.  Return None if an element was added or removed twice."""
+    suspects = _find_suspects(operations)
+    if not suspects:
+        return None if suspects is None else NONE
+    members: dict[Value, list[Operation]] = {value: [] for value in suspects}
     for operation in operations:
         if operation.argument in members:
             members[operation.argument].append(operation)
-    return next((found for found in map(_judge, members.values()) if found), NONE)
+    return next((found for found in map(_check_element, members.values()) if found), NONE)
 
 
-def _doubtful(operations: Sequence[Operation]) -> dict[Value, None] | None:
-    """Elements that need a closer look, which are few: all others, whose operations are all known, are in order.  None as above.
+def _find_suspects(operations: Sequence[Operation]) -> dict[Value, None] | None:
+    """Return the few elements that need a full check.  All others are valid.  Return None if this checker does not apply.
 
-    Operations are taken in the order of their calls, so that what is asked of an element was noted a moment ago.
+    Operations are scanned in call order, so the dictionary entries that each needs were usually written recently.
     """
-    doubtful: dict[Value, None] = {}
-    # When the first operation returned that found an element, made it present or removed it: those that were added, and others so far.
+    suspects: dict[Value, None] = {}
+    # The first return that proves each element was added.  `ahead` holds elements whose add has not been scanned yet.
     first: dict[Value, int] = {}
     ahead: dict[Value, int] = {}
-    # When removes returned; and by when whoever finds an element must have been called, as somebody returned who no longer did.
+    # The return of each element's remove, and the first return that found the element absent again.
     removed: dict[Value, int] = {}
     until: dict[Value, int] = {}
     latest = -1
     for operation in operations:
         function, value, called, end = operation.function, operation.argument, operation.invoked, operation.completed
         if called < latest:
-            return _doubtful(sorted(operations, key=lambda one: one.invoked))
+            return _find_suspects(sorted(operations, key=lambda one: one.invoked))
         latest = called
         answer = operation.result
-        # These need no closer look, but for what gives back an element that is false itself.
+        # Skip the slow path for plain booleans.  False from an add or a remove may be an echoed element.
         if answer is not True and (answer is not False or function != "contains"):
             answer = answer_of(operation)
         if function == "contains":
@@ -74,12 +72,12 @@ def _doubtful(operations: Sequence[Operation]) -> dict[Value, None] | None:
                 if value in first:
                     return None
                 if end is None:
-                    doubtful[value] = None
+                    suspects[value] = None
                     end = NEVER
                 if value in ahead:
                     end = min(end, ahead.pop(value))
                     if end < called:
-                        doubtful[value] = None
+                        suspects[value] = None
                 first[value] = end
                 continue
             answer = True
@@ -89,7 +87,7 @@ def _doubtful(operations: Sequence[Operation]) -> dict[Value, None] | None:
             if value in removed:
                 return None
             if end is None or answer is None:
-                doubtful[value] = None
+                suspects[value] = None
                 end = NEVER if end is None else end
             removed[value] = end
             answer = True
@@ -102,14 +100,14 @@ def _doubtful(operations: Sequence[Operation]) -> dict[Value, None] | None:
         elif end < first[value]:
             first[value] = end
         if (value in removed and removed[value] < called) or (until and value in until and until[value] <= called):
-            doubtful[value] = None
-    doubtful.update(dict.fromkeys(ahead))
-    doubtful.update((value, None) for value in until if value not in removed)
-    return doubtful
+            suspects[value] = None
+    suspects.update(dict.fromkeys(ahead))
+    suspects.update((value, None) for value in until if value not in removed)
+    return suspects
 
 
-def _judge(operations: Sequence[Operation]) -> Conflict | None:
-    """A conflict among the operations on one element, if there is one."""
+def _check_element(operations: Sequence[Operation]) -> Conflict | None:
+    """Return a conflict among the operations on one element, or None."""
     add = remove = None
     present: list[Operation] = []
     absent: list[Operation] = []
@@ -121,7 +119,7 @@ def _judge(operations: Sequence[Operation]) -> Conflict | None:
             else:
                 remove = operation
         elif operation.completed is not None:
-            # An add that changed nothing found it present.
+            # An add that changed nothing found the element present.
             (present if answer is True or operation.function == "add" else absent).append(operation)
     certain = remove is not None and answer_of(remove) is True
     if add is None:
@@ -129,14 +127,14 @@ def _judge(operations: Sequence[Operation]) -> Conflict | None:
         return None if witness is None else Conflict((witness,), NEVER_ADDED.format(render(witness.argument)))
     if add.completed is None and not present and not certain:
         return None
-    ways = [_disorder(add, remove, present, absent)]
+    ways = [_check_phases(add, remove, present, absent)]
     if remove is None:
         why = f"{render(add.argument)} was added once, and nobody removed it"
     elif certain:
         why = f"{render(add.argument)} was added once and removed once"
     else:
-        # It changed nothing: so it came before the add, or need not have come at all.
-        ways.append(_disorder(add, None, present, absent if remove.completed is None else [*absent, remove]))
+        # Also try the case in which the remove changed nothing: it preceded the add, or never took effect.
+        ways.append(_check_phases(add, None, present, absent if remove.completed is None else [*absent, remove]))
         why = f"{render(add.argument)} was added once, and removed at most once"
     if not all(ways):
         return None
@@ -146,10 +144,10 @@ def _judge(operations: Sequence[Operation]) -> Conflict | None:
     return Conflict(tuple(members.values()), why)
 
 
-def _disorder(
+def _check_phases(
     add: Operation, remove: Operation | None, present: Sequence[Operation], absent: Sequence[Operation]
 ) -> list[Operation] | None:
-    """Operations that cannot all be in the order of this module's docstring; None if all can."""
+    """Return operations that violate the phase order in the module's docstring, or None if there are none."""
     changes = [add] if remove is None else [add, remove]
     inside = [*changes, *present]
     first = min(inside, key=returned)

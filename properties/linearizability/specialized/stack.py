@@ -1,24 +1,23 @@
-"""Stacks whose values are all different: linearizable or not in O(n log n).
+"""Check a stack with unique values in O(n log n).
 
-A value is *certainly inside* from the return of its push to the call of its pop, for ever if it is never popped.  One whose push and pop
-overlap can be pushed and popped at one moment of both, and disturbs nobody.  Of the others, at a moment at which no value is certainly
-inside the stack can be empty, and every push and pop that spans such a moment can take effect there: it is an outermost one.
-A value whose push and pop are both outermost can lie at the bottom for as long as it is inside; so it is taken away, and what was above it
-becomes outermost, at moments at which no other value is certainly inside.  The history is linearizable if and only if in the end all
-values are taken away (LiMo, "Efficient Linearizability Monitoring", PLDI 2025, arXiv 2509.17795; Lee & Mathur, OOPSLA 2025, arXiv
-2410.04581).  The stack can be found empty at moments at which no value is certainly inside, and at no other.
+A value is *certainly inside* from the return of its push to the call of its pop, or forever if it is never popped.  A value whose push and
+pop overlap can be pushed and popped at the same moment, so it is ignored.  The stack can be empty exactly at the moments when no value is
+certainly inside.  A push or pop that spans such a moment is *outermost*.
 
-Moments are named by **slots**.  What matters of an order of calls and returns is which return comes before which call, so a run of calls
-may be read as one moment, and so may a run of returns.  Between a run of calls and the run of returns that follows, more operations are
-open than at the moments before and after; these are the slots, and every operation spans at least one.
+A value whose push and pop are both outermost can lie at the bottom of the stack, so it is eliminated.  That uncovers more moments and makes
+more operations outermost.  The history is linearizable if and only if all values are eliminated (LiMo, "Efficient Linearizability
+Monitoring", PLDI 2025, arXiv 2509.17795, and Lee & Mathur, OOPSLA 2025, arXiv 2410.04581).
 
-Cost: each value is taken away once, each slot found once, each operation marked once, by trees over slots (`interval_trees.py`).
+Time is compressed into **slots**.  Only the order of returns relative to calls matters, so there is one slot between each run of calls and
+the following run of returns.  Every operation spans at least one slot.
 
-A violation leaves values that hold each other.  A smallest part of them is found by bisection, since whatever contains a violation is one:
-the shortest beginning that is a violation shows one value that it needs, then the same is asked of what remains.  That takes about
-2 log n looks per value found, on ever fewer values, and none at more than twice as many as are needed.
+Cost: each value, slot and operation is processed once, using the segment trees in `interval_trees.py`.
 
-Pending pops took values that stay, or nothing: decided as for priority queues.
+A violation leaves values that block each other.  Any superset of a violation is also one, so bisection finds a minimal subset: the shortest
+violating prefix reveals one necessary value, and the process repeats on the values before it.  This takes about 2 log n checks per value
+found.
+
+Pending pops are handled as in `priority_queue.py`.
 """
 
 from __future__ import annotations
@@ -39,41 +38,41 @@ from .value_intervals import Lifetimes, empty_conflict, lifetimes
 __all__ = ["conflict"]
 
 def conflict(specification: Stack, operations: Sequence[Operation], sweeps: Any = None) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if it cannot tell.
+    """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide.
 
-    `sweeps` is the module of that name where it may be used: the answer is the same.
+    `sweeps` is the module `compiled.sweeps`, or None to use Python.  The result is the same.
     """
-    lives = lifetimes(specification, operations)
-    if not isinstance(lives, Lifetimes):
-        return refuted(specification, operations, conflict) if lives is None else lives
-    found = _judge(lives, sweeps)
-    if not lives.pending or not lives.staying:
+    intervals = lifetimes(specification, operations)
+    if not isinstance(intervals, Lifetimes):
+        return refuted(specification, operations, conflict) if intervals is None else intervals
+    found = _check(intervals, sweeps)
+    if not intervals.pending or not intervals.staying:
         return found or NONE
-    return _judge(lives.without_staying(), sweeps) if found else NONE
+    return _check(intervals.without_staying(), sweeps) if found else NONE
 
 
-def _judge(lives: Lifetimes, sweeps: Any) -> Conflict | None:
-    """As if pending pops had not happened."""
-    begins, ends = lives.put_returned, lives.ends()
+def _check(intervals: Lifetimes, sweeps: Any) -> Conflict | None:
+    """Return the first conflict, assuming that no pending pop took effect."""
+    begins, ends = intervals.put_returned, intervals.ends()
     if sweeps is not None:
-        places = sweeps.held_values(lives)
-        if not places and sweeps.all_found_empty(lives):
+        places = sweeps.held_values(intervals)
+        if not places and sweeps.all_found_empty(intervals):
             return None
     else:
-        places = _held(lives, [place for place, (begin, end) in enumerate(zip(begins, ends, strict=True)) if begin < end])
+        places = _find_stuck_values(intervals, [place for place, (begin, end) in enumerate(zip(begins, ends, strict=True)) if begin < end])
     if not places:
-        return empty_conflict(lives, begins, ends)
-    smallest = _smallest(lives, places)
-    members = [lives.put(place) for place in smallest] + [lives.takes[place] for place in smallest if place < len(lives.takes)]
-    values = ", ".join(render(lives.put(place).argument) for place in smallest[:4]) + (", ..." if len(smallest) > 4 else "")
+        return empty_conflict(intervals, begins, ends)
+    smallest = _minimize(intervals, places)
+    members = [intervals.put(place) for place in smallest] + [intervals.takes[place] for place in smallest if place < len(intervals.takes)]
+    values = ", ".join(render(intervals.put(place).argument) for place in smallest[:4]) + (", ..." if len(smallest) > 4 else "")
     return Conflict(tuple(members), f"no order of pushes lets {values} be popped when they were, the last one in first")
 
 
-def _held(lives: Lifetimes, places: Sequence[int]) -> list[int]:
-    """Which of these values cannot be taken away; none of their pops begins before the push returned.  Places are in order."""
-    count, taken, last = len(places), bisect_left(places, len(lives.takes)), lives.last
-    push_called, push_returned = [[*map(times.__getitem__, places)] for times in (lives.put_called, lives.put_returned)]
-    pop_called, pop_returned = [[*map(times.__getitem__, places[:taken])] for times in (lives.take_called, lives.take_returned)]
+def _find_stuck_values(intervals: Lifetimes, places: Sequence[int]) -> list[int]:
+    """Return the values among `places` that cannot be eliminated.  `places` must be sorted, and no push may overlap its pop."""
+    count, taken, last = len(places), bisect_left(places, len(intervals.takes)), intervals.last
+    push_called, push_returned = [[*map(times.__getitem__, places)] for times in (intervals.put_called, intervals.put_returned)]
+    pop_called, pop_returned = [[*map(times.__getitem__, places[:taken])] for times in (intervals.take_called, intervals.take_returned)]
     kinds = bytearray(last + 1)
     for event in chain(push_called, pop_called):
         kinds[event] = 1
@@ -90,7 +89,7 @@ def _held(lives: Lifetimes, places: Sequence[int]) -> list[int]:
                 slot += 1
                 calls = False
             slots[event] = slot
-    # The pops of values that stay are in a slot of their own, after everything.
+    # Values that are never popped get a pop in an extra slot after all others.
     end = slot + 1
     never = [end] * (count - taken)
     push_lows, push_highs = [*map(slots.__getitem__, push_called)], [*map(slots.__getitem__, push_returned)]
@@ -126,25 +125,25 @@ def _held(lives: Lifetimes, places: Sequence[int]) -> list[int]:
     return [places[value] for value in range(count) if half[value] < 2] if left else []
 
 
-def _smallest(lives: Lifetimes, held: Sequence[int]) -> list[int]:
-    """A part of these values that hold each other of which none can be spared, in the order of their pushes."""
+def _minimize(intervals: Lifetimes, held: Sequence[int]) -> list[int]:
+    """Return a minimal subset of `held` whose values still block each other, in push order."""
 
-    def hold(places: Sequence[int]) -> bool:
-        return bool(_held(lives, sorted(places)))
+    def is_violation(places: Sequence[int]) -> bool:
+        return bool(_find_stuck_values(intervals, sorted(places)))
 
     kept: list[int] = []
-    rest = sorted(held, key=lives.put_called.__getitem__)
-    while not hold(kept):
+    rest = sorted(held, key=intervals.put_called.__getitem__)
+    while not is_violation(kept):
         low, high = 0, 1
-        while high < len(rest) and not hold([*kept, *rest[:high]]):
+        while high < len(rest) and not is_violation([*kept, *rest[:high]]):
             low, high = high, 2 * high
         high = min(high, len(rest))
         while high - low > 1:
             middle = (low + high) // 2
-            if hold([*kept, *rest[:middle]]):
+            if is_violation([*kept, *rest[:middle]]):
                 high = middle
             else:
                 low = middle
         kept.append(rest[high - 1])
         rest = rest[: high - 1]
-    return sorted(kept, key=lives.put_called.__getitem__)
+    return sorted(kept, key=intervals.put_called.__getitem__)

@@ -1,8 +1,8 @@
-"""Values that nobody wrote: what can be refuted in one pass where values repeat.
+"""Refute a register history in one pass if it observes a value that was never written.
 
-There the other monitors do not apply, and a search tries every order of what is pending before it gives up: hours, where a look is enough.
-A register only ever holds its initial value, what was written, and what a compare-and-set that may have happened put there.  So a single
-operation that was told otherwise cannot be linearized, whatever the others did.  Cost: O(n).
+With repeated values the other checkers do not apply, and the search could spend hours on the orders of pending operations.  But a register
+can hold only its initial value, a written value, or the new value of a cas that may have succeeded.  Observing any other value is a
+violation by itself.  Cost: O(n).
 """
 
 from __future__ import annotations
@@ -20,32 +20,32 @@ __all__ = ["unheard", "unwritten"]
 
 
 def unheard(specification: Specification, operations: Sequence[Operation]) -> Conflict | None:
-    """An operation that was told a value which cannot have been there, if there is one."""
+    """Return a conflict for the first read or successful cas that observed an unwritten value, or None."""
     if not isinstance(specification, Register | CasRegister):
         return None
-    heard = {specification.initial_value, *_written(operations)}
+    possible = {specification.initial_value, *_written(operations)}
     for one in operations:
-        value = one.argument[0] if _swapped(one) else one.result  # type: ignore[index]  # it is a pair
-        if ((one.function == "read" and one.outcome is OK) or _swapped(one)) and value not in heard:
+        value = one.argument[0] if _is_successful_cas(one) else one.result  # type: ignore[index]  # checked to be a pair
+        if ((one.function == "read" and one.outcome is OK) or _is_successful_cas(one)) and value not in possible:
             return unwritten(specification, operations, value, one)
     return None
 
 
 def unwritten(specification: Register | CasRegister, operations: Sequence[Operation], value: Value, *members: Operation) -> Conflict:
-    """The conflict of whoever found a value that nobody wrote, the first of these, with what the register held when that began."""
-    changes = [one for one in operations if (one.function == "write" or _swapped(one)) and one not in members]
+    """Build the conflict for `members[0]`, which observed an unwritten value.  The last earlier write gives context."""
+    changes = [one for one in operations if (one.function == "write" or _is_successful_cas(one)) and one not in members]
     before = [one for one in changes if returned(one) < members[0].invoked]
     last, why = max(before, key=returned, default=None), f"{NEVER_WRITTEN} {render(value)}"
     if last is None or last.function == "write":
         return Conflict(members if last is None else (last, *members), why)
     assert isinstance(last.argument, tuple)
-    if len(members) > 1:  # others may have been called earlier, and fit before it
+    if len(members) > 1:  # the other members may have been called earlier and could be linearized before `last`
         return Conflict(members, why, replace(specification, initial_value=last.argument[1]))
     return Conflict((last, *members), why, replace(specification, initial_value=last.argument[0]))
 
 
-def _swapped(one: Operation) -> bool:
-    """True if it replaced one value by another for sure."""
+def _is_successful_cas(one: Operation) -> bool:
+    """Return True for a successful, well-formed cas."""
     return one.function == "cas" and one.outcome is OK and isinstance(one.argument, tuple) and len(one.argument) == 2
 
 

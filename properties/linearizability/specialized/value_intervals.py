@@ -1,17 +1,15 @@
-"""The values of a container, and when each was put in and taken out: what monitors of queues, stacks and priority queues begin with.
+"""Extract the insert and removal times of each value, as input for the queue, stack and priority queue checkers.
 
-They apply where all values that are put in are different.  A value that somebody was given was certainly put in.  One whose putting
-in is pending, and that nobody was given, can be left out of any linearization together with whatever pending operation took it: the
-other values do not notice.  (Containers are *closed under projection*: forget a value, and what remains is a history of the same
-container.)  So it is left out here.
+This requires unique inserted values.  A pending insert took effect if its value was removed.  Otherwise it is left out, together with any
+pending removal that took it.  That is sound because containers are *closed under projection*: deleting all operations on one value leaves a
+legal history.
 
-What is left are values that were taken, values that were put in and never taken by anybody that we know of (they **stay**), findings
-that the container was empty, and pending takings, each of which took some value that stays, or none.
+Four groups are left: removed values, **remaining** values that no completed removal returned, removals that found the container empty, and
+pending removals.  Each pending removal took one remaining value or nothing.
 
-**Times** are event indices, `NEVER` for the return of what is pending, in arrays: a million operations lie all over the memory, and to
-look at each once more costs as much as all that a monitor computes.  They are those of the operations, or numbered anew where there are so
-many other events that lists with a place for each would be long, and in small histories, which may be made by hand, where two
-events have one number: then a return is before a call.
+**Times** are event indices, with `NEVER` for the return of a pending operation.  They are copied into arrays, because one more pass over a
+million scattered objects costs as much as the whole check.  They are renumbered if they are sparse.  They are also renumbered if two events
+of a small, hand-written history share an index, and then the return goes first.
 """
 
 from __future__ import annotations
@@ -33,21 +31,27 @@ __all__ = ["Lifetimes", "covering", "empty_conflict", "lifetimes", "uncovered"]
 Times: TypeAlias = "array[int]"
 
 SPARSE, FEW = 8, 4096
-"""Events per operation, and events altogether, up to which lists may have a place for each event."""
+"""Event indices are too sparse to index a list if they exceed both `SPARSE` per operation and `FEW` in total."""
 
 BLOCK = 1024
-"""Operations that are looked at together, several times each: with their values they fit the processor's cache."""
+"""The number of operations processed together, so that several passes over them stay in the CPU cache."""
 
 UNKNOWN = -1
-"""The place of a value that nobody was seen to put in so far."""
+"""The index of a removed value whose insert has not been scanned yet."""
 
 
 class Lifetimes(NamedTuple):
-    """Values by their places: first those that were taken, in the order in which that was called, then those that stay.
+    """The insert and removal times of a container's values, in parallel arrays.
 
-    `put_called` and `put_returned` have a time for each value, `take_called` and `take_returned` for each that was taken; `empty_called`
-    and `empty_returned` are of the findings that nothing was there, `pending_called` of takings of which nobody knows what they found.
-    `last` is the last event.  The operations themselves are for telling.
+    The removed values come first, sorted by the call of their removal.  The remaining values follow.
+
+    Attributes:
+        last: The last event index.
+        put_called: The call of each value's insert.  `put_returned` has the returns.
+        take_called: The call of each removed value's removal.  `take_returned` has the returns.
+        empty_called: The call of each removal that found the container empty.  `empty_returned` has the returns.
+        pending_called: The call of each pending removal.
+        order: Each value's index in `puts`.  `puts`, `takes`, `empties` and `pending` hold the operations, for building conflicts.
     """
 
     last: int
@@ -65,28 +69,28 @@ class Lifetimes(NamedTuple):
     pending_called: Times
 
     def put(self, place: int) -> Operation:
-        """What put this value in."""
+        """Return the insert of the value at index `place`."""
         return self.puts[self.order[place]]
 
     @property
     def staying(self) -> int:
-        """How many values stay."""
+        """The number of values that no completed removal returned."""
         return len(self.put_called) - len(self.takes)
 
     def without_staying(self) -> Lifetimes:
-        """As if those values had never been put in."""
+        """Return a copy without the values that no completed removal returned."""
         taken = len(self.takes)
         return self._replace(put_called=self.put_called[:taken], put_returned=self.put_returned[:taken])
 
     def ends(self) -> Times:
-        """When each value ceased to be certainly inside: those that stay, after everything."""
+        """Return the time at which each value stops being certainly inside: the call of its removal, or after the last event."""
         return self.take_called + array("q", [self.last + 1]) * self.staying
 
 
 def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> Lifetimes | Conflict | None:
-    """The values' lifetimes, or a conflict that concerns a single value, or None if a value was put in twice.
+    """Compute the values' lifetimes.  Return a conflict instead if a single value is invalid, or None if a value is inserted twice.
 
-    Cost: one pass over the operations, which are in the order of their calls; else they are sorted.
+    Cost: one pass, plus a sort if the operations are not in call order.
     """
     puts_in, takes_out = specification.puts, specification.takes
     places: dict[Value, int] = {}
@@ -110,25 +114,25 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
             return None
         put_called += array("q", [one.invoked for one in into])
         put_returned += array("q", [NEVER if one.completed is None else one.completed for one in into])
-        told = [one for one in out if one.result is not None and one.completed is not None]
-        if len(told) < len(out):
+        removals = [one for one in out if one.result is not None and one.completed is not None]
+        if len(removals) < len(out):
             pending += [one for one in out if one.completed is None]
             empties += [one for one in out if one.result is None and one.completed is not None]
-        values = [one.result for one in told]
+        values = [one.result for one in removals]
         try:
             order += array("q", [*map(places.__getitem__, values)])
         except KeyError:
-            # Whoever put it in may have been called later.
+            # The insert may have been called later than the removal.
             early += [len(takes) + at for at, value in enumerate(values) if value not in places]
             order += array("q", [places.get(value, UNKNOWN) for value in values])
-        takes += told
-        take_called += array("q", [one.invoked for one in told])
-        take_returned += array("q", [one.completed for one in told])  # type: ignore[misc]  # these did return
+        takes += removals
+        take_called += array("q", [one.invoked for one in removals])
+        take_returned += array("q", [one.completed for one in removals])  # type: ignore[misc]  # these operations completed
     if None in places:
         return None
     pending_called.extend([one.invoked for one in pending])
     empty_called.extend([one.invoked for one in empties])
-    empty_returned.extend([one.completed for one in empties])  # type: ignore[misc]  # as above
+    empty_returned.extend([one.completed for one in empties])  # type: ignore[misc]  # these operations completed
     if any(map(gt, take_called, islice(take_called, 1, None))):
         return lifetimes(specification, sorted(operations, key=lambda one: one.invoked))
     for at in early:
@@ -139,21 +143,21 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
     for place in order:
         stays[place] = False
     if stays.count(False) < len(order):
-        return _twice(puts, order, takes)
+        return _duplicate_conflict(puts, order, takes)
     order += array("q", [place for place in compress(count(), stays) if put_returned[place] < NEVER])
     times[0] = array("q", [put_called[place] for place in order])
     times[1] = array("q", [put_returned[place] for place in order])
-    last = _numbered(times, len(operations))
-    lives = Lifetimes(last, puts, order, takes, empties, pending, *times)
-    if any(map(lt, lives.take_returned, lives.put_called)):
-        place = next(place for place, end in enumerate(lives.take_returned) if end < lives.put_called[place])
-        one, take = lives.put(place), lives.takes[place]
+    last = _renumber(times, len(operations))
+    intervals = Lifetimes(last, puts, order, takes, empties, pending, *times)
+    if any(map(lt, intervals.take_returned, intervals.put_called)):
+        place = next(place for place, end in enumerate(intervals.take_returned) if end < intervals.put_called[place])
+        one, take = intervals.put(place), intervals.takes[place]
         return Conflict((one, take), f"{render(take.result)} was taken before it was put in")
-    return lives
+    return intervals
 
 
-def _twice(puts: Sequence[Operation], order: Sequence[int], takes: Sequence[Operation]) -> Conflict:
-    """The first value that was taken again."""
+def _duplicate_conflict(puts: Sequence[Operation], order: Sequence[int], takes: Sequence[Operation]) -> Conflict:
+    """Build the conflict for the first value that was removed twice."""
     before: dict[int, Operation] = {}
     for place, take in zip(order, takes, strict=True):
         if place in before:
@@ -162,8 +166,11 @@ def _twice(puts: Sequence[Operation], order: Sequence[int], takes: Sequence[Oper
     raise ValueError("each value was taken once")
 
 
-def _numbered(times: list[Times], size: int) -> int:
-    """The last event; these times, if need be, are numbered anew, calls and returns in turns but for the last, which are calls."""
+def _renumber(times: list[Times], size: int) -> int:
+    """Renumber `times` in place if they are sparse or ambiguous, and return a bound on the last event index.
+
+    Even rows hold calls, and odd rows hold returns.
+    """
     latest = [max(row, default=0) for row in times]
     last = max(most if most < NEVER else max(filter(NEVER.__gt__, row), default=0) for most, row in zip(latest, times, strict=True))
     if last <= FEW:
@@ -180,9 +187,9 @@ def _numbered(times: list[Times], size: int) -> int:
 
 
 def uncovered(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], list[int]]:
-    """When none of the intervals (begin, end) holds a moment, in order: after which events, and before which later ones.
+    """Return the gaps that no interval (begin, end) covers, as a sorted list of starts and a list of ends.
 
-    Those without extent hold none.  Whichever belong together, after as many ends as begins nothing is held until the next begin.
+    Empty intervals are ignored.  A gap starts wherever as many intervals have ended as have begun.
     """
     extended = [*map(lt, begins, ends)]
     closed = [-1, *sorted(compress(ends, extended))]
@@ -192,10 +199,10 @@ def uncovered(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], li
 
 
 def covering(begins: Sequence[int], ends: Sequence[int], low: int, high: int) -> list[int]:
-    """A smallest selection of the intervals (begin, end), by their places, that covers all moments between `low` and `high`.
+    """Return the indices of a smallest set of intervals (begin, end) that covers the time from `low` to `high`.
 
     Raises:
-        ValueError: they do not cover them.
+        ValueError: the intervals do not cover it.
     """
     ordered = sorted(((begin, place) for place, begin in enumerate(begins) if begin < ends[place]), key=itemgetter(0))
     chosen: list[int] = []
@@ -217,22 +224,22 @@ def covering(begins: Sequence[int], ends: Sequence[int], low: int, high: int) ->
     raise ValueError(f"the intervals do not cover {low} to {high}")
 
 
-def empty_conflict(lives: Lifetimes, begins: Sequence[int], ends: Sequence[int]) -> Conflict | None:
-    """A finding that the container was empty, while it was not: one during which there always was a value that must have been in it.
+def empty_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[int]) -> Conflict | None:
+    """Return a conflict for a removal that found the container empty although some value was certainly inside throughout.
 
-    `begins` and `ends` say of each value during which interval it was certainly inside.  Cost: O(n log n).
+    `begins` and `ends` give the interval in which each value was certainly inside.  Cost: O(n log n).
     """
-    if not lives.empties:
+    if not intervals.empties:
         return None
     since, until = uncovered(begins, ends)
-    # The last free stretch that began before a finding returned must not have ended before that was called.
-    latest = map(bisect_left, repeat(since), lives.empty_returned)
-    wrong = [*map(le, map([-1, *until].__getitem__, latest), lives.empty_called)]
+    # The last gap that starts before the removal returns must not end before the removal is called.
+    latest = map(bisect_left, repeat(since), intervals.empty_returned)
+    wrong = [*map(le, map([-1, *until].__getitem__, latest), intervals.empty_called)]
     if True not in wrong:
         return None
     at = wrong.index(True)
-    called, end = lives.empty_called[at], lives.empty_returned[at]
+    called, end = intervals.empty_called[at], intervals.empty_returned[at]
     inside = covering(begins, ends, called, end)
-    members = [lives.put(place) for place in inside]
-    members += [lives.takes[place] for place in inside if place < len(lives.takes)]
-    return Conflict((*members, lives.empties[at]), "there was a value in it all the time")
+    members = [intervals.put(place) for place in inside]
+    members += [intervals.takes[place] for place in inside if place < len(intervals.takes)]
+    return Conflict((*members, intervals.empties[at]), "there was a value in it all the time")

@@ -1,12 +1,10 @@
-"""Which pending change can have made which version of a register: a matching, each change making one version at most.
+"""Match the unexplained versions of a register to pending changes, so that each change creates at most one version.
 
-A change of unknown outcome can have happened at any moment after it was called, so all that counts is that it was called in time, and that
-it fits: a write by its value, a compare-and-set by that of the version before as well.  Versions come in order, and so do their deadlines.
-Hence among changes alike the choice is free, and nearly all versions find theirs at once; where one does not, others may make room for it
-(an augmenting path, Berge 1957).  Versions for which there is none, with those that would have to make room, have fewer changes than
-they are.
+A pending change can create a version if it was called before that version's deadline and its values fit.  A write must have the version's
+value.  A cas must also expect the previous version's value.  The deadlines increase with the versions, so a greedy pass matches nearly all
+versions.  The rest need an augmenting path (Berge 1957).  If there is none, the versions visited outnumber the changes that fit them.
 
-Cost: O(n log n), and for each version that needs a path as much as there are changes that fit.
+Cost: O(n log n), plus a scan of the fitting changes for each version on an augmenting path.
 """
 
 from __future__ import annotations
@@ -20,11 +18,11 @@ from ...history import Operation, Value
 __all__ = ["UNKNOWN", "Missing", "without_maker"]
 
 UNKNOWN = object()
-"""Stands for a value that nobody told."""
+"""A placeholder for a version's value that no operation observed."""
 
 
 class Missing(NamedTuple):
-    """A version that nobody returned with: its number, when it was there at the latest, its value, and that of the version before."""
+    """A version that no completed change created: its number, the event by which it existed, its value, and the previous value."""
 
     version: int
     until: int
@@ -33,22 +31,22 @@ class Missing(NamedTuple):
 
 
 def without_maker(versions: Sequence[Missing], changes: Sequence[Operation], *, generous: bool) -> list[Missing]:
-    """Versions, in order, that have too few of these pending changes between them; empty if each has one.
+    """Return a sorted group of versions that outnumber the pending changes that fit them, or [] if every version is matched.
 
-    Where the version before is of unknown value too, nobody knows whether a compare-and-set fits: it does if `generous`.
+    `generous` decides whether a cas fits a version whose previous value is unknown.
     """
     matching = _Matching(changes, generous=generous)
-    told = [one for one in versions if one.value is not UNKNOWN]
-    left = [one for one in told if not matching.take_latest(one)]
+    with_value = [one for one in versions if one.value is not UNKNOWN]
+    left = [one for one in with_value if not matching.take_latest(one)]
     left += matching.take_first([one for one in versions if one.value is UNKNOWN])
     for one in left:
-        if crowded := matching.make_room(one):
+        if crowded := matching.augment(one):
             return sorted(crowded)
     return []
 
 
 class _Matching:
-    """Changes in the order of their calls, and who has which."""
+    """A bipartite matching of versions to pending changes.  The changes are indexed in call order."""
 
     def __init__(self, changes: Sequence[Operation], *, generous: bool) -> None:
         self.changes = sorted(changes, key=lambda one: one.invoked)
@@ -62,15 +60,16 @@ class _Matching:
                 self.writes.setdefault(one.argument, []).append(place)
 
     def take_latest(self, one: Missing) -> bool:
-        """Give a version of known value the last write of it that was called in time, as earlier ones fit earlier versions too."""
+        """Match a version of known value to the latest fitting write, leaving earlier writes for earlier versions.  Return True on success.
+        """
         places = self.writes.get(one.value, [])
         at = bisect_left(places, bisect_left(self.calls, one.until))
         if at:
-            self._give(places.pop(at - 1), one)
+            self._assign(places.pop(at - 1), one)
         return at > 0
 
     def take_first(self, versions: Sequence[Missing]) -> list[Missing]:
-        """Give each version of unknown value the first write that is left; those for which there is none."""
+        """Match each version of unknown value to the earliest unused write.  Return the versions that stay unmatched."""
         left = iter(sorted(place for places in self.writes.values() for place in places))
         place = next(left, None)
         without = []
@@ -78,40 +77,40 @@ class _Matching:
             if place is None or self.calls[place] >= one.until:
                 without.append(one)
             else:
-                self._give(place, one)
+                self._assign(place, one)
                 place = next(left, None)
         return without
 
-    def make_room(self, one: Missing) -> list[Missing]:
-        """Find a change for a version by letting others take other ones; if that cannot be, all who have too few between them."""
-        came: dict[int, Missing] = {}
+    def augment(self, one: Missing) -> list[Missing]:
+        """Match a version along an augmenting path and return [].  If there is no such path, return all versions visited."""
+        reached_from: dict[int, Missing] = {}
         waiting = [one]
         for each in waiting:
             for place in self._fitting(each):
-                if place in came:
+                if place in reached_from:
                     continue
-                came[place] = each
+                reached_from[place] = each
                 if place in self.owners:
                     waiting.append(self.owners[place])
                     continue
-                self._pass_on(place, came)
+                self._flip_path(place, reached_from)
                 return []
         return waiting
 
-    def _pass_on(self, place: int | None, came: dict[int, Missing]) -> None:
-        """Give a change to whoever it was found for, his to whoever that was found for, and so on."""
+    def _flip_path(self, place: int | None, reached_from: dict[int, Missing]) -> None:
+        """Flip the augmenting path that ends at the free change `place`."""
         while place is not None:
-            taker = came[place]
+            taker = reached_from[place]
             before = self.chosen.get(taker.version)
-            self._give(place, taker)
+            self._assign(place, taker)
             place = before
 
-    def _give(self, place: int, one: Missing) -> None:
+    def _assign(self, place: int, one: Missing) -> None:
         self.owners[place] = one
         self.chosen[one.version] = place
 
     def _fitting(self, one: Missing) -> Iterator[int]:
-        """The changes that can have made a version."""
+        """Yield the indices of the changes that can have created a version."""
         for place in range(bisect_left(self.calls, one.until)):
             change = self.changes[place]
             value = change.argument

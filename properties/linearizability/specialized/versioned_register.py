@@ -1,18 +1,17 @@
-"""Registers that count their changes: each answer says which version it is about, so there is an order to check and none to find.
+"""Check a versioned register in O(n log n).  Its results give the order of the changes, so no search is needed.
 
-Version v came to be at some moment E(v), after E(v-1).  Whoever made it was called before that, and returned after it; whoever read it
-returned after it, and was called before E(v+1).  So each answer is a lower bound for one of these moments (a call) and an upper one for
-another (a return), and moments that respect all of them exist if and only if no lower bound of a version reaches an upper bound of the same
-or a later one.  In words: nobody finds a version that had been followed by another before he began.  The rest is about values: all who
-speak of a version agree on it, and a compare-and-set replaced what the version before it was.
+Let E(v) be the moment at which version v was created, so E(v-1) < E(v).  The change that created v was called before E(v) and returned
+after it.  A read of v returned after E(v) and was called before E(v+1).  So each call is a lower bound on one of these moments, and each
+return is an upper bound.  The bounds can be satisfied if and only if no lower bound of a version exceeds an upper bound of the same or a
+later version.  In other words, no operation sees a version that was superseded before it began.  In addition, all operations must agree on
+each version's value, and a cas must expect the previous version's value.
 
-**What nobody knows.**  Pending reads say nothing.  A version that nobody returned with was made by a pending change, which had been called
-before anybody returned who saw that version or a later one, and any such will do that has the right value (`version_matching.py`).  Only
-where a
-compare-and-set may have followed a version that nobody saw either, and would have to, the search decides.
+**Unknown outcomes.**  Pending reads are ignored.  A version that no completed change created needs a pending change with the right value,
+called before any operation that saw this or a later version returned (see `version_matching.py`).  The search must decide only if the
+matching needs a cas after a version of unknown value.
 
-It does not apply where a change returned no version, or a read a value without one.  Cost: O(n log n).  The algorithm is ours; the bounds
-are those of `zones`, with an order given.
+The checker does not apply if a change returned no version, or a read returned a value without one.  The algorithm is Killpoint's own.  It
+is the zone test of `register.py` with a known order.
 """
 
 from __future__ import annotations
@@ -29,13 +28,13 @@ __all__ = ["conflict"]
 
 
 def conflict(specification: VersionedRegister, operations: Sequence[Operation]) -> Conflict | None:
-    """The first conflict found, one without operations if there is none, None if it cannot tell."""
+    """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide."""
     if specification.begins != NOTHING:
         return None
     versions = _Versions()
     for one in operations:
         if one.function == "cas" and not (isinstance(one.argument, tuple) and len(one.argument) == 2):
-            return None  # of which the specification speaks
+            return None  # leave the error to the specification
         if one.completed is None:
             if one.function != "read":
                 versions.pending.append(one)
@@ -47,34 +46,34 @@ def conflict(specification: VersionedRegister, operations: Sequence[Operation]) 
             version = 0
         if found := versions.note(one, version, value):
             return found
-    return versions.disagreement() or versions.overtaken() or versions.unmade()
+    return versions.check_expected_values() or versions.check_real_time() or versions.check_missing_versions()
 
 
 @dataclass(slots=True)
 class _Versions:
-    """What was said of each version, and the operations that bound the moment at which it came to be."""
+    """Each version's creator and value, and the operations that bound its creation time."""
 
     made: dict[int, Operation] = field(default_factory=dict)
     values: dict[int, tuple[Value, Operation | None]] = field(default_factory=lambda: {0: (None, None)})
-    called: dict[int, Operation] = field(default_factory=dict)  # the last to be called before it
-    returned: dict[int, Operation] = field(default_factory=dict)  # the first to return after it
+    called: dict[int, Operation] = field(default_factory=dict)  # the latest call that must precede each version's creation
+    returned: dict[int, Operation] = field(default_factory=dict)  # the earliest return that must follow each version's creation
     pending: list[Operation] = field(default_factory=list)
 
     def note(self, one: Operation, version: int, value: Value) -> Conflict | None:
-        """Put down what an operation says of a version; a conflict if another says otherwise."""
+        """Record an operation's version and value.  Return a conflict if they are impossible or contradict an earlier operation."""
         reads = one.function == "read"
         if version < (0 if reads else 1):
             return Conflict((one,), f"there is no version {version}" if reads else f"no change makes version {version}")
         if not reads:
-            shown, value = value, one.argument[1] if one.function == "cas" else one.argument  # type: ignore[index]  # it is a pair
+            shown, value = value, one.argument[1] if one.function == "cas" else one.argument  # type: ignore[index]  # checked to be a pair
             if shown not in (None, one.argument, value):
                 return Conflict((one,), f"it wrote {render(value)}", self._before(one))
             if version in self.made:
-                return self._apart(self.made[version], one, f"version {version} was made twice")
+                return self._pair_conflict(self.made[version], one, f"version {version} was made twice")
             self.made[version] = one
         known, witness = self.values.setdefault(version, (value, one))
         if value != known:
-            return self._apart(witness, one, f"version {version} cannot be both {render(known)} and {render(value)}")
+            return self._pair_conflict(witness, one, f"version {version} cannot be both {render(known)} and {render(value)}")
         next_one = version + 1 if reads else version
         if next_one not in self.called or one.invoked > self.called[next_one].invoked:
             self.called[next_one] = one
@@ -82,18 +81,18 @@ class _Versions:
             self.returned[version] = one
         return None
 
-    def disagreement(self) -> Conflict | None:
-        """A compare-and-set of another value than the version before it has."""
+    def check_expected_values(self) -> Conflict | None:
+        """Return a conflict if a cas expected a value other than that of the previous version."""
         for version, one in self.made.items():
             if one.function == "cas":
-                expected = one.argument[0]  # type: ignore[index]  # it is a pair
+                expected = one.argument[0]  # type: ignore[index]  # checked to be a pair
                 value, witness = self.values.setdefault(version - 1, (expected, one))
                 if value != expected:
-                    return self._apart(witness, one, f"version {version - 1} was {render(value)}, and not {render(expected)}")
+                    return self._pair_conflict(witness, one, f"version {version - 1} was {render(value)}, and not {render(expected)}")
         return None
 
-    def overtaken(self) -> Conflict | None:
-        """Somebody who found a version, or made it, although he was called when there was a later one."""
+    def check_real_time(self) -> Conflict | None:
+        """Return a conflict if an operation read or created a version after a later version already existed."""
         first: Operation | None = None
         for version in sorted({*self.called, *self.returned}, reverse=True):
             seen, late = self.returned.get(version), self.called.get(version)
@@ -103,8 +102,8 @@ class _Versions:
                 return Conflict((first, late), "versions only rise", self._before(first))
         return None
 
-    def unmade(self) -> Conflict | None:
-        """A version that nobody can have made; a conflict without operations if there is none, None if that is not known."""
+    def check_missing_versions(self) -> Conflict | None:
+        """Return a conflict for a version that no change can have created, `NONE` if all are explained, or None if undecided."""
         last = max(self.returned, default=0)
         if last - len(self.made) > len(self.pending):
             return Conflict((self.returned[last],), f"there were not so many changes as to make version {last}")
@@ -121,7 +120,7 @@ class _Versions:
         return Conflict((later,), f"nobody can have made version {one.version}{value}", VersionedRegister((one.version - 1, held)))
 
     def _missing(self, last: int) -> list[Missing]:
-        """The versions up to the last one that nobody returned with, in order."""
+        """Return the versions up to `last` that no completed change created, in order."""
         found: list[Missing] = []
         until = NEVER
         for version in range(last, 0, -1):
@@ -132,19 +131,20 @@ class _Versions:
                 found.append(Missing(version, until, value, before))
         return found[::-1]
 
-    def _apart(self, witness: Operation | None, one: Operation, why: str) -> Conflict:
-        """Two who speak of one version, and exclude each other; or one alone, if what he denies needs no witness."""
+    def _pair_conflict(self, witness: Operation | None, one: Operation, why: str) -> Conflict:
+        """Build the conflict for two operations that disagree about a version.  `witness` is None for the initial version."""
         if witness is None:
             return Conflict((one,), why)
         base = min(witness, one, key=lambda each: self._before(each).begins[0])
         return Conflict((witness, one), why, self._before(base))
 
     def _before(self, one: Operation) -> VersionedRegister:
-        """A register that holds what this operation found."""
+        """Return a register that starts in the state that this operation found."""
         version, value = VersionedRegister().answer(one)
         if one.function == "read":
             return VersionedRegister((version or 0, value))
         assert version is not None
-        held = one.argument[0] if one.function == "cas" else self.values.get(version - 1, (None, None))[0]  # type: ignore[index]  # a pair
+        # checked to be a pair
+        held = one.argument[0] if one.function == "cas" else self.values.get(version - 1, (None, None))[0]  # type: ignore[index]
         return VersionedRegister((version - 1, held))
 

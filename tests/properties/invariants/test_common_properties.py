@@ -30,7 +30,7 @@ from killpoint.properties.history import render
 
 
 class Story:
-    """Writes histories down: each call appends events."""
+    """A history builder.  Each call appends events."""
 
     def __init__(self) -> None:
         self.events: list[Event] = []
@@ -64,7 +64,7 @@ class Story:
 
 
 def fails(verdict: Verdict, kind: str, *words: str) -> None:
-    """The verdict is invalid, of this kind, and its lines speak of these words."""
+    """Assert that the verdict is invalid, with this evidence kind and these words."""
     assert verdict.status is Status.INVALID
     assert verdict.evidence is not None
     assert verdict.signature == (verdict.name, kind)
@@ -72,7 +72,7 @@ def fails(verdict: Verdict, kind: str, *words: str) -> None:
     assert all(word in text for word in words), text
 
 
-def test_values_read_as_they_would_be_written() -> None:
+def test_values_are_rendered_readably() -> None:
     written = [render(value) for value in ((), (1,), (1, ("a",)), b"abc", bytes(9))]
     assert written == ["()", "(1,)", "(1, ('a',))", "b'abc'", "00000000..."]
 
@@ -153,7 +153,7 @@ def test_no_duplicates_in_what_hosts_observe() -> None:
     assert verdict.evidence.hosts == ("n2",)
 
 
-def test_no_duplicates_says_what_it_cannot_look_at() -> None:
+def test_no_duplicates_rejects_unusable_input() -> None:
     story = Story()
     story.call("audit", None, 3)
     with pytest.raises(HistoryError, match="no tuple"):
@@ -188,7 +188,7 @@ def test_converges() -> None:
     assert verdict.reason == "live hosts disagree on state_hash: n3 against n1, n2"
 
 
-def test_where_there_is_no_majority_no_host_is_blamed_alone() -> None:
+def test_no_single_host_is_blamed_without_a_majority() -> None:
     story = Story()
     story.happens("calm")
     for name in ("n1", "n2", "n3"):
@@ -198,7 +198,7 @@ def test_where_there_is_no_majority_no_host_is_blamed_alone() -> None:
     assert story.verdict(Converges("state_hash")).reason == "live hosts disagree on state_hash: n1 against n2"
 
 
-def test_hosts_that_have_said_nothing_since_they_were_restarted_are_not_said_to_agree() -> None:
+def test_hosts_silent_since_a_restart_are_not_reported_as_agreeing() -> None:
     story = Story()
     for name in ("n1", "n2"):
         story.observes(name, state_hash=name)
@@ -211,7 +211,7 @@ def test_hosts_that_have_said_nothing_since_they_were_restarted_are_not_said_to_
     assert verdict.reason == "nothing to compare: n1, n2 have not said state_hash since they were restarted"
 
 
-def test_a_live_host_that_never_spoke_is_not_counted_among_those_that_agree() -> None:
+def test_a_host_that_never_reported_is_not_counted_as_agreeing() -> None:
     story = Story()
     story.happens("calm")
     for name in ("n1", "n2", "n3"):
@@ -237,7 +237,7 @@ def test_dead_hosts_need_not_converge(death: str) -> None:
     assert "nothing to compare" in verdict.reason
 
 
-def test_converges_may_settle_values() -> None:
+def test_converges_can_normalize_values() -> None:
     story = Story()
     story.happens("calm")
     story.observes("n1", count=11)
@@ -277,7 +277,7 @@ def test_durable() -> None:
     assert story.verdict(prop).status is Status.VALID, "the last audit counts"
 
 
-def test_everything_lost_is_lost() -> None:
+def test_durable_fails_when_all_items_are_lost() -> None:
     story = Story()
     story.call("put", "k", None)
     story.happens("calm")
@@ -285,7 +285,7 @@ def test_everything_lost_is_lost() -> None:
     fails(story.verdict(Durable("put", "list")), "lost", "1 of 1 acknowledged items are not in the last list, by p1: 'k'")
 
 
-def test_what_was_acknowledged_after_the_last_look_is_not_said_to_be_nothing() -> None:
+def test_durable_reason_accounts_for_items_acknowledged_after_the_final_read() -> None:
     story = Story()
     story.happens("calm")
     story.call("list", None, ())
@@ -308,7 +308,7 @@ def test_terminal() -> None:
     assert story.verdict(Terminal()).status is Status.VALID
 
 
-def test_terminal_looks_at_what_is_pending() -> None:
+def test_terminal_checks_pending_items() -> None:
     prop = Terminal("pending")
     story = Story()
     story.call("pending", None, ("r1",))
@@ -342,7 +342,7 @@ def test_progress() -> None:
     fails(story.verdict(Progress(may_fail=True)), "no-progress:write", "never ended")
 
 
-def test_what_hindered_progress_is_told() -> None:
+def test_progress_evidence_lists_outages_and_reports() -> None:
     story = Story()
     story.happens("calm")
     story.call("write", 1, None, Outcome.INFO)
@@ -377,7 +377,7 @@ def test_what_hindered_progress_is_told() -> None:
     assert verdict.evidence.hosts == ("n1", "n2")
 
 
-def test_that_all_hosts_were_up_is_said_of_what_did_not_succeed() -> None:
+def test_progress_evidence_states_that_no_host_was_down() -> None:
     story = Story()
     story.happens("start", "n1")
     story.happens("calm")
@@ -385,7 +385,7 @@ def test_that_all_hosts_were_up_is_said_of_what_did_not_succeed() -> None:
     fails(story.verdict(Progress()), "no-progress:read", "c1 read(), from 0.200 s on, after faults", "no host was down meanwhile")
 
 
-def test_no_progress_is_demanded_after_a_fault_that_nobody_can_go_on_after() -> None:
+def test_progress_is_not_required_after_an_exempting_fault() -> None:
     story = Story()
     story.happens("strike", fault="bit-rot")
     story.happens("calm")
@@ -394,7 +394,7 @@ def test_no_progress_is_demanded_after_a_fault_that_nobody_can_go_on_after() -> 
     assert story.verdict(Progress(not_after=frozenset({"bit-rot"}))).status is Status.VALID
 
 
-def test_progress_is_told_at_once() -> None:
+def test_a_progress_violation_is_reported_immediately() -> None:
     story = Story()
     story.happens("calm")
     story.call("write", 1, None, Outcome.INFO)

@@ -1,6 +1,6 @@
-"""Searches that go on in compiled code: the same steps, the same answers, in the same words, whatever is asked of them.
+"""The compiled search takes the same steps and gives the same results as the Python search.
 
-`NIGHTLY=1` in the environment makes many more histories.
+Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
@@ -28,15 +28,15 @@ from killpoint.properties.linearizability.search import Memory, Search
 pytest.importorskip("numba", reason="the extra `fast` is not installed")
 
 HISTORIES = effort(5_000, 100_000)
-"""How many histories over all kinds, half of them with operations whose outcome nobody knows."""
+"""The total number of histories.  Half of them have pending operations."""
 
 CLOSED = ["register", "cas", "observed cas", "mutex", "known transactions"]
-"""Objects of few states."""
+"""The models with few states."""
 
 
 @pytest.fixture
 def at_once(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Every search that may, goes on in compiled code from its first step, with tables that must grow."""
+    """Make every eligible search use compiled code from its first step, with tables so small that they must grow."""
     monkeypatch.setattr(searching, "LONG", 0)
     monkeypatch.setattr(compiling, "ROWS", 4)
     return
@@ -44,7 +44,7 @@ def at_once(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.fixture
 def unaided(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No stretch of a history is looked at, so that searches are long."""
+    """Disable segment checks, so that searches are long."""
     monkeypatch.setattr(linearizability, "FIRST_LOOK", 1 << 60)
 
 
@@ -53,7 +53,7 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
 
 
 def everything(search: Search) -> tuple[object, ...]:
-    """All that a search says."""
+    """Return all observable results of a search."""
     deepest = search.deepest()
     stopped = None if deepest is None else (deepest.placed, deepest.state, deepest.stuck, deepest.candidates)
     return search.outcome, search.steps, search.passed, search.returns, stopped, search.linearization()
@@ -88,7 +88,7 @@ def test_compiled_search_is_the_same_search(which: str, crashes: bool) -> None:
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("which", ["register", "cas", "mutex"])
 def test_compiled_search_agrees_with_every_order(which: str) -> None:
-    """Not only with the search in Python, which might be wrong in the same way."""
+    """Compare with brute force, because the Python search could have the same bug."""
     specification, invent, answer, size = SPECIFICATIONS[which]
     source = random.Random(f"orders {which}")
     for _ in range(200):
@@ -98,7 +98,7 @@ def test_compiled_search_agrees_with_every_order(which: str) -> None:
 
 
 def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list[Operation]:
-    """A history of a register with compare-and-set, of five values; a late read tells of a value at random."""
+    """Generate a cas register history with five values, in which one late read returns a random value."""
     source = random.Random(seed)
     options = {"width": clients, "pending": crashed, "wrong": 0.0}
     history = random_history(source, CasRegister(), cas_call, cas_answer, size, **options)
@@ -110,8 +110,8 @@ def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list
     return operations
 
 
-def test_long_search_goes_on_where_it_was() -> None:
-    """It begins in Python, and the compiled part says what Python would have said."""
+def test_a_long_search_continues_in_compiled_code() -> None:
+    """The search starts in Python and finishes in compiled code, with the same result."""
     operations = crowded(17, 20, 1500)
     slow, fast = Search(CasRegister(), operations), Search(CasRegister(), operations, fast=True)
     for search in (slow, fast):
@@ -126,7 +126,7 @@ def test_long_search_goes_on_where_it_was() -> None:
 
 
 @pytest.mark.usefixtures("unaided")
-def test_verdict_is_the_same_with_and_without(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verdict_does_not_depend_on_compilation(monkeypatch: pytest.MonkeyPatch) -> None:
     operations = crowded(17, 20, 1500)
     checker = Linearizable(CasRegister(), budget=None)
     fast = checker.judge(operations, fast=True)
@@ -150,7 +150,7 @@ def test_budget_is_spent_at_the_same_moment() -> None:
 
 @pytest.mark.usefixtures("unaided")
 def test_deadline_stops_the_compiled_search() -> None:
-    """It is asked every few thousand steps, which take some milliseconds."""
+    """The deadline is checked every few thousand steps, which take a few milliseconds."""
     operations = crowded(3, 20, 1500)
     asked = count()
     moments: list[float] = []
@@ -166,8 +166,8 @@ def test_deadline_stops_the_compiled_search() -> None:
     assert analysis.steps < 26 * 17_000
 
 
-def test_memory_that_is_full_makes_it_forget(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No more failures are kept than may be, and the search goes on without them, as in Python."""
+def test_a_full_cache_stops_storing_failures(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The cache stops growing at its limit, and the search continues as it does in Python."""
     monkeypatch.setattr(searching, "LONG", 0)
     operations = crowded(5, 10, 1500)
     for memory in (0, 100, 1000):
@@ -178,11 +178,11 @@ def test_memory_that_is_full_makes_it_forget(monkeypatch: pytest.MonkeyPatch) ->
         assert fast.steps > 20_000
 
 
-# -- what stays in Python
+# -- searches that stay in Python
 
 
 def overlapping(clients: int) -> list[Operation]:
-    """Writes that are all open at once, then a read of what nobody wrote."""
+    """Return concurrent writes, followed by a read of an unwritten value."""
     writes = [operation(number, "write", number % 5, None, (number, 100 + number)) for number in range(clients)]
     return [*writes, operation(clients, "read", None, 7, (1000, 1001))]
 
@@ -200,7 +200,7 @@ def test_no_more_operations_may_be_open_than_a_word_has_bits(clients: int, compi
 
 @pytest.mark.usefixtures("at_once")
 def test_more_pending_operations_than_a_word_has_bits() -> None:
-    """Their sets have as many words as they need."""
+    """Sets of pending operations can span several words."""
     source = random.Random("many pending")
     for size in (61, 62, 63, 130):
         crashed = [operation(number, "write", source.randrange(40), None, (number, None)) for number in range(size)]
@@ -214,8 +214,8 @@ def test_more_pending_operations_than_a_word_has_bits() -> None:
 
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("which", ["store", "transactions", "ledger"])
-def test_whatever_the_object_the_answer_is_the_same(which: str) -> None:
-    """Parts of which some may be compiled; and transactions of unknown values, which learn by reading, may not."""
+def test_fast_mode_gives_the_same_result_for_every_model(which: str) -> None:
+    """Some parts can be compiled.  Multi-registers with unknown initial values cannot, because their reads change the state."""
     specification, invent, answer, size = SPECIFICATIONS[which]
     source = random.Random(which)
     for _ in range(150):
@@ -230,7 +230,7 @@ def test_whatever_the_object_the_answer_is_the_same(which: str) -> None:
 
 
 @pytest.mark.usefixtures("at_once")
-def test_endless_states_are_given_up_soon() -> None:
+def test_enumerating_an_unbounded_model_stops_early() -> None:
     steps = [operation(number, "inc", None, None, (number, 100 + number)) for number in range(8)]
     search = Search(Counter(), [*steps, operation(9, "read", None, 9, (1000, 1001))], fast=True)
     search.run(2_000)
@@ -251,7 +251,7 @@ def test_nothing_to_search_needs_no_compiled_code(specification: Specification) 
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["stack", "priority queue"])
 def test_compiled_sweep_is_the_same_sweep(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same conflict in the same words, or none."""
+    """Both versions return the same conflict with the same reason, or none."""
     monkeypatch.setattr(monitors, "MANY", 0)
     kind = KINDS[which]
     source = random.Random(f"sweeps {which} {crashes}")
@@ -266,8 +266,8 @@ def test_compiled_sweep_is_the_same_sweep(which: str, crashes: bool, monkeypatch
     assert min(found.values()) > HISTORIES // 100, f"too one-sided to show anything: {found}"
 
 
-def test_compiled_code_that_cannot_be_loaded_is_done_without(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Not installed, at odds with the numpy that is, or with no folder to keep what it compiles in."""
+def test_python_is_used_if_compiled_code_cannot_be_loaded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """numba may be missing, incompatible with numpy, or without a cache folder."""
     failures = [ModuleNotFoundError("numba"), ImportError("numpy"), RuntimeError("no locator available")]
 
     def fails(*_names: object) -> None:

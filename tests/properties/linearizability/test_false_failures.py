@@ -1,4 +1,4 @@
-"""A failure that had happened after all is named beside what it makes impossible."""
+"""The evidence names a failed operation that would explain the violation if it had taken effect."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_a_failure_that_came_after_the_read_is_not_mentioned() -> None:
     assert "fail" not in "".join(lines(Linearizable(Register()), read(1, 5, invoked=0), failed(2, "write", 5, invoked=2)))
 
 
-def test_a_compare_and_set_that_found_another_value_stays_what_it_is() -> None:
+def test_a_failed_cas_that_counts_as_an_observation_is_not_retried() -> None:
     prop = Linearizable(CasRegister(failed_cas_observes=True))
     told = lines(prop, operation(0, "write", 0), failed(1, "cas", (0, 5), invoked=2), read(2, 5, invoked=4))
     assert HAPPENED not in "".join(told)

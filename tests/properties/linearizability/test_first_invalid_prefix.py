@@ -1,4 +1,4 @@
-"""The first moment at which a history was wrong is found by halving, and what is told of it is still wrong then."""
+"""Bisection finds the shortest invalid prefix, and the reported prefix is still invalid."""
 
 import random
 from functools import partial
@@ -17,17 +17,17 @@ from killpoint.properties.linearizability.first_invalid_prefix import first_wron
 from killpoint.properties.linearizability.specialized import conflict
 
 HISTORIES = effort(400, 10_000)
-"""How many of each kind."""
+"""The number of histories per model."""
 
 
 def failing(history: list[Operation], source: random.Random) -> list[Operation]:
-    """Some of those that returned failed instead."""
+    """Change some completed operations to `fail`."""
     fails = {"outcome": Outcome.FAIL, "result": None}
     return [one if one.completed is None or source.random() < 0.8 else msgspec.structs.replace(one, **fails) for one in history]
 
 
 @pytest.mark.parametrize("which", KINDS)
-def test_no_beginning_before_the_first_wrong_one_is_wrong(which: str) -> None:
+def test_all_shorter_prefixes_are_valid(which: str) -> None:
     specification = KINDS[which].specification
     judge = partial(conflict, specification)
     compared = 0
@@ -45,8 +45,8 @@ def test_no_beginning_before_the_first_wrong_one_is_wrong(which: str) -> None:
 
 
 @pytest.mark.parametrize("which", KINDS)
-def test_a_history_that_is_wrong_is_still_wrong_as_it_is_told(which: str) -> None:
-    """Also where an operation that failed is what made it so."""
+def test_the_reported_prefix_of_an_invalid_history_is_invalid(which: str) -> None:
+    """This includes violations that a failed operation causes."""
     prop = Linearizable(KINDS[which].specification)
     wrong = 0
     for seed in range(HISTORIES):

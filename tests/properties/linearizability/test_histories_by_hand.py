@@ -1,4 +1,4 @@
-"""Histories that somebody writes in Python: what stands for an outcome or a process is understood, or refused in a sentence."""
+"""Histories written in Python may use strings for outcomes and integers for processes.  Other types give a clear error."""
 
 from pathlib import Path
 
@@ -27,9 +27,9 @@ from killpoint.properties.writers import write_as
 
 
 def events_by_hand(process: object = "c1", outcome: object = Outcome.OK) -> list[Event]:
-    """A write of 1, and a read of 2, which nobody wrote."""
+    """Return a write of 1 and a read of the unwritten value 2."""
     return [
-        Invoke(0, 0.0, process, 0, "write", 1),  # type: ignore[arg-type]  # as people do
+        Invoke(0, 0.0, process, 0, "write", 1),  # type: ignore[arg-type]  # deliberately loose types
         Complete(1, 0.1, process, 0, outcome),  # type: ignore[arg-type]
         Invoke(2, 0.2, process, 1, "read"),  # type: ignore[arg-type]
         Complete(3, 0.3, process, 1, outcome, 2),  # type: ignore[arg-type]
@@ -40,7 +40,7 @@ def history(process: object = "c1", outcome: object = Outcome.OK) -> History:
     return History(events_by_hand(process, outcome))
 
 
-def test_the_history_in_the_documentation_is_one() -> None:
+def test_the_documented_history_is_well_formed() -> None:
     page = (Path(__file__).parents[3] / "docs" / "checking.md").read_text(encoding="utf-8")
     example = page.split("### By hand", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
     found: dict[str, object] = {}
@@ -48,7 +48,7 @@ def test_the_history_in_the_documentation_is_one() -> None:
     assert isinstance(found["history"], History)
 
 
-def test_an_outcome_may_be_its_text_and_counts() -> None:
+def test_an_outcome_may_be_a_string() -> None:
     assert history(outcome="ok") == history()
     assert history(outcome="ok").operations == history().operations
     for events in (history(outcome="ok"), events_by_hand(outcome="ok")):
@@ -59,7 +59,7 @@ def test_an_outcome_may_be_its_text_and_counts() -> None:
 
 
 @pytest.mark.parametrize("outcome", ["okay", "OK", None, True, ["ok"]])
-def test_an_outcome_that_is_none_is_refused(outcome: object) -> None:
+def test_an_unrecognized_outcome_is_rejected(outcome: object) -> None:
     with pytest.raises(HistoryError, match=r"event 1 has the outcome .*: an outcome is one of ok, fail, info"):
         history(outcome=outcome)
 
@@ -76,7 +76,7 @@ def test_a_process_that_is_neither_text_nor_number_is_refused(process: object) -
 
 
 HUGE = 10**5000
-"""Python refuses to write it in decimal digits."""
+"""An integer too large for Python to convert to decimal."""
 
 
 def test_integers_of_thousands_of_digits_are_judged() -> None:
@@ -91,15 +91,15 @@ def test_integers_of_thousands_of_digits_are_judged() -> None:
     assert judged(GrowSet(), "add", HUGE, frozenset({HUGE})) is Status.VALID
 
 
-def test_long_integers_are_shortened_and_told_apart() -> None:
+def test_long_integers_are_shortened_but_stay_distinct() -> None:
     assert render((HUGE, -HUGE - 1)) == (
         "(0x31e20801036510f3c591fde536...0000000000000000000000000000, -0x31e20801036510f3c591fde53...0000000000000000000000000001)"
     )
     assert render(10**300) == str(10**300)
 
 
-def told(*rows: tuple[str, Value, Value]) -> History:
-    """Operations one after another (function, argument, result), each of another client."""
+def sequential(*rows: tuple[str, Value, Value]) -> History:
+    """Build a sequential history from (function, argument, result) rows, with a new client for each."""
     events: list[Invoke | Complete] = []
     for at, (function, argument, result) in enumerate(rows):
         events.append(Invoke(2 * at, at, f"p{at}", at, function, argument))
@@ -108,27 +108,27 @@ def told(*rows: tuple[str, Value, Value]) -> History:
 
 
 @pytest.mark.parametrize("client", [0, 1, 7])
-def test_a_lock_that_was_refused_to_a_client_is_not_its_own(client: int) -> None:
-    """False equals 0, which is a name like any other."""
-    history = told(("acquire", 9, True), ("acquire", client, False))
+def test_a_rejected_acquire_does_not_take_the_lock(client: int) -> None:
+    """False equals 0, which is also a valid client name."""
+    history = sequential(("acquire", 9, True), ("acquire", client, False))
     for model in ("mutex", "owned-mutex", "reentrant-mutex"):
         assert check(history, model).status is Status.VALID
 
 
 @pytest.mark.parametrize("element", [0, 1, 2])
-def test_what_a_set_said_of_an_element_is_no_echo_of_it(element: int, tmp_path: Path) -> None:
-    """True equals 1, whether the element stands alone, behind a key or in a file."""
-    twice = told(("add", element, True), ("add", element, True))
-    for history in (twice, told(("add", ("k", element), ("k", True)), ("add", ("k", element), ("k", True)))):
+def test_a_boolean_set_result_is_not_mistaken_for_an_echo(element: int, tmp_path: Path) -> None:
+    """True equals 1, but is not an echo of the element 1, with or without a key, or in a file."""
+    twice = sequential(("add", element, True), ("add", element, True))
+    for history in (twice, sequential(("add", ("k", element), ("k", True)), ("add", ("k", element), ("k", True)))):
         assert check(history, "set").status is Status.INVALID
         write_as(history, tmp_path / "h.edn", "edn")
         assert check(tmp_path / "h.edn", "set").status is Status.INVALID
-    assert check(told(("add", True, 1), ("add", 1, 1)), "set").status is Status.VALID
+    assert check(sequential(("add", True, 1), ("add", 1, 1)), "set").status is Status.VALID
 
 
 @pytest.mark.parametrize("consistency", ["linearizable", "sequential", "regular", "strong-regular", "safe", "k-atomic=1"])
 def test_a_nil_that_was_put_is_read_as_such(consistency: str) -> None:
-    assert check(told(("put", ("x", None), None), ("get", "x", None)), "kv", consistency=consistency).status is Status.VALID
+    assert check(sequential(("put", ("x", None), None), ("get", "x", None)), "kv", consistency=consistency).status is Status.VALID
 
 
 def test_a_history_is_checked_as_it_was_recorded_and_against_a_specification() -> None:
@@ -147,31 +147,31 @@ WRITE: tuple[str, Value, Value] = ("write", 2, None)
 
 
 @pytest.mark.parametrize("before", [[WRITE], [WRITE, WRITE], [("write", 1, None), ("cas", (1, 2), True)]])
-def test_a_value_that_nobody_wrote_is_told_with_what_was_there(before: list[tuple[str, Value, Value]]) -> None:
-    verdict = check(told(*before, ("read", None, 10)), "cas-register")
+def test_an_unwritten_value_is_explained_with_the_current_one(before: list[tuple[str, Value, Value]]) -> None:
+    verdict = check(sequential(*before, ("read", None, 10)), "cas-register")
     assert verdict.evidence is not None
     assert "the register holds 2, not 10" in "\n".join(verdict.evidence.lines)
 
 
-def test_a_queue_by_key_is_told_of_with_its_keys() -> None:
+def test_the_evidence_for_keyed_queues_shows_the_keys() -> None:
     rows: list[tuple[str, Value, Value]] = [("enqueue", 0, None), ("enqueue", 0, None), *[("dequeue", None, 0)] * 3]
-    verdict = check(told(*((function, ("k", argument), ("k", result)) for function, argument, result in rows)), "fifo-queue")
+    verdict = check(sequential(*((function, ("k", argument), ("k", result)) for function, argument, result in rows)), "fifo-queue")
     assert verdict.status is Status.INVALID
     assert verdict.evidence is not None
     assert "dequeue(('k', None))" in "\n".join(verdict.evidence.lines)
 
 
 @pytest.mark.parametrize("guarantee", ["read-your-writes", "monotonic-reads", "causal"])
-def test_no_session_reads_what_is_written_later(guarantee: str) -> None:
-    store = told(("get", "x", 1), ("put", ("x", 1), None))
-    transactions = told(("txn", (("r", "x", None),), (("r", "x", 1),)), ("txn", (("w", "x", 1),), (("w", "x", 1),)))
+def test_no_session_reads_a_future_write(guarantee: str) -> None:
+    store = sequential(("get", "x", 1), ("put", ("x", 1), None))
+    transactions = sequential(("txn", (("r", "x", None),), (("r", "x", 1),)), ("txn", (("w", "x", 1),), (("w", "x", 1),)))
     for history, model in ((store, "kv"), (transactions, "rw-register")):
         assert check(history, model, consistency=guarantee).status is Status.INVALID
 
 
-def test_a_message_like_ones_own_is_told_apart_by_its_offset() -> None:
+def test_equal_messages_are_distinguished_by_offset() -> None:
     asked, got = (("send", "a", 1), ("poll",)), (("send", "a", (1, 1)), ("poll", (("a", ((0, 1),)),)))
-    history = told(("send", ("a", 1), 0), ("txn", asked, got))
+    history = sequential(("send", ("a", 1), 0), ("txn", asked, got))
     assert check(history, "kafka", options={"final-polls": False}).status is Status.VALID
-    own = told(("txn", asked, (("send", "a", (0, 1)), ("poll", (("a", ((0, 1),)),)))))
+    own = sequential(("txn", asked, (("send", "a", (0, 1)), ("poll", (("a", ((0, 1),)),)))))
     assert check(own, "kafka", options={"final-polls": False}).status is Status.INVALID

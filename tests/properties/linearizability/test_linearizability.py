@@ -1,4 +1,4 @@
-"""`Linearizable` as a property: its verdicts, what it says at 3 am, its budgets, and that it tells early."""
+"""The `Linearizable` property: its verdicts, explanations, budgets and early detection."""
 
 import itertools
 import random
@@ -34,7 +34,7 @@ from killpoint.properties.specification import Refusal, State
 
 
 def row(events: list[Event], process: str, function: str, argument: Value = None, result: Value = None) -> None:
-    """One operation, alone in time."""
+    """Append one operation that overlaps no other."""
     number = len(events)
     events.append(Invoke(number, number / 10, process, number, function, argument))
     events.append(Complete(number + 1, number / 10 + 0.05, process, number, Outcome.OK, result))
@@ -74,7 +74,7 @@ def test_a_stale_read_is_explained_as_in_the_manual() -> None:
     assert verdict.evidence.events[-1] == 5
 
 
-def test_a_read_that_returned_none_says_so_and_a_write_that_did_is_just_ok() -> None:
+def test_a_none_result_is_shown_for_reads_but_not_for_writes() -> None:
     events: list[Event] = []
     row(events, "c1", "write", 1)
     row(events, "c1", "read", "from n3")
@@ -85,7 +85,7 @@ def test_a_read_that_returned_none_says_so_and_a_write_that_did_is_just_ok() -> 
     assert len(lines_of(verdict)) == 2, "whoever had returned before says it all"
 
 
-def test_where_no_operation_alone_is_to_blame_a_note_says_what_cannot_be() -> None:
+def test_a_note_explains_a_violation_with_no_single_culprit() -> None:
     history = [
         operation(0, "write", 1, span=(0, 9)),
         operation(1, "write", 2, span=(1, 10)),
@@ -97,13 +97,13 @@ def test_where_no_operation_alone_is_to_blame_a_note_says_what_cannot_be() -> No
 
 
 class Lookups(KeyValue):
-    """Says of no call that it is a read."""
+    """A store that marks no call as pure."""
 
     def pure(self, call: Call) -> bool:
         return False
 
 
-def test_none_is_an_answer_where_others_of_the_function_were_answered_with_more() -> None:
+def test_none_is_shown_if_the_function_also_returns_other_values() -> None:
     events: list[Event] = []
     row(events, "c1", "put", ("k", "a"))
     row(events, "c1", "get", "k", "a")
@@ -123,7 +123,7 @@ def test_the_explanation_stays_short_however_long_the_history() -> None:
     assert len(lines_of(searched)) <= 14
 
 
-def test_candidates_are_told_apart() -> None:
+def test_each_candidate_has_its_own_line() -> None:
     """Two writes are in flight while an impossible value is read: each candidate has its line."""
     history = [
         operation(0, "write", 1, span=(0, 9)),
@@ -176,8 +176,8 @@ def test_planted_violations_are_found(prop: Linearizable, calls: list[tuple[str,
     assert any(f" {culprit}(" in line and "cannot be placed" in line for line in verdict.evidence.lines)
 
 
-def test_an_issuance_that_timed_out_may_stand_where_there_is_room() -> None:
-    """Its index is not known until somebody sees it, and must then lie between its neighbours'."""
+def test_a_timed_out_issue_may_take_any_free_index() -> None:
+    """The index is unknown until it is observed, and must then lie between the neighboring indices."""
 
     def judge(place: int) -> Status:
         history = [
@@ -192,7 +192,7 @@ def test_an_issuance_that_timed_out_may_stand_where_there_is_room() -> None:
     assert [judge(place) for place in (3, 4, 6, 7)] == [Status.INVALID, Status.VALID, Status.VALID, Status.INVALID]
 
 
-def test_issuances_that_nobody_saw_need_room_too() -> None:
+def test_unobserved_issues_also_need_free_indices() -> None:
     """Two entries lie unseen between indices 3 and 7: the first is at most at 5, the second at least at 5."""
 
     def judge(request: str, place: int) -> Status:
@@ -240,7 +240,7 @@ def test_operations_that_the_specification_does_not_know_are_an_error() -> None:
     assert only_reads.finish().status is Status.VALID
 
 
-def test_a_run_with_operations_of_other_properties_is_told_how_to_leave_them_out() -> None:
+def test_an_unknown_function_error_suggests_a_filter() -> None:
     events: list[Event] = []
     row(events, "c1", "put", ("k", "a"))
     row(events, "c1", "audit", None, (("k", "a"),))
@@ -252,7 +252,7 @@ def test_a_run_with_operations_of_other_properties_is_told_how_to_leave_them_out
         verdict_of(Linearizable(KeyValue()), History(events))
 
 
-def test_a_run_whose_operations_draw_more_than_a_model_takes_is_told_where_to_draw_it() -> None:
+def test_an_argument_error_suggests_drawing_inside_the_method() -> None:
     events: list[Event] = []
     row(events, "c1", "inc", "web1")
     said = "the argument of inc is a number, not 'web1': .*draw what is not part of it in the method"
@@ -261,7 +261,7 @@ def test_a_run_whose_operations_draw_more_than_a_model_takes_is_told_where_to_dr
 
 
 class Blind(KeyValue):
-    """Without hints, and a store of its own, to which no monitor applies: the search has to try everything."""
+    """A store with no hints and no specialized checker, so the search must try every order."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         return super().step(state, call)
@@ -281,7 +281,7 @@ def puzzle(size: int) -> list[Operation]:
 
 
 def test_equal_calls_are_tried_once() -> None:
-    """Appends that nobody can tell apart make one chain of states, not one for each subset."""
+    """Identical appends lead to one chain of states, not one for each subset."""
     alike = [operation(n, "append", ("k", "x"), None, (n, 100 + n)) for n in range(12)]
     analysis = analyse(Blind(), [*alike, operation(20, "get", "k", "y", (20, 99))], None)
     assert (analysis.status, analysis.steps) == (Status.INVALID, 13)
@@ -310,8 +310,8 @@ def test_one_hard_part_does_not_hide_an_easy_violation() -> None:
     assert (analysis.status, analysis.part) == (Status.INVALID, "easy")
 
 
-def test_a_violation_is_told_while_the_run_goes_on() -> None:
-    """A long run is stopped at the very event that nothing can repair, with the same evidence as at the end."""
+def test_a_violation_is_reported_during_the_run() -> None:
+    """A long run stops at the first violating event, with the same evidence as a check at the end."""
     events = stale_read(10)
     broken = len(events)
     for _ in range(200):
@@ -337,8 +337,8 @@ def test_a_valid_run_is_never_interrupted() -> None:
     assert monitor.finish().status is Status.VALID
 
 
-def test_issuances_that_nobody_knows_of_cost_nothing_in_hindsight() -> None:
-    """Sixteen that timed out have 16! orders; the audit at the end leaves one."""
+def test_hindsight_makes_pending_issues_cheap() -> None:
+    """Sixteen issues that timed out have 16! orders, and the final audit allows only one."""
     history = [operation(number, "issue", (f"d{number}", "x"), span=(number, None)) for number in range(16)]
     history.append(operation(16, "issue", ("d16", "x"), 40, (20, 21)))
     history.append(operation(17, "audit", None, tuple(f"d{number}" for number in (7, 3, 11, 16, 0)), (30, 31)))
@@ -349,8 +349,8 @@ def test_issuances_that_nobody_knows_of_cost_nothing_in_hindsight() -> None:
     assert analyse(IssuanceLedger(), history).status is Status.INVALID
 
 
-def test_what_nobody_wrote_is_said_beside_what_the_register_holds() -> None:
-    """Also where the log-linear monitor, which needs no more than the read, finds it."""
+def test_an_unwritten_value_is_shown_with_the_current_value() -> None:
+    """This also holds when the specialized checker finds the violation from the read alone."""
     events: list[Event] = []
     row(events, "p0", "write", 1)
     row(events, "p1", "write", 2)
@@ -362,7 +362,7 @@ def test_what_nobody_wrote_is_said_beside_what_the_register_holds() -> None:
     assert note == "(nobody wrote 4)"
 
 
-def test_a_stale_read_is_told_what_the_register_held_then() -> None:
+def test_a_stale_read_is_shown_with_the_current_value() -> None:
     events: list[Event] = []
     for value in (1, 2, 3):
         row(events, "p0", "write", value)

@@ -1,6 +1,6 @@
-"""Orders for people, against an oracle that tries all orders: whole ones are linearizations, partial ones as long as can be.
+"""Compare displayed orders with brute force: full ones are linearizations, and partial ones are as long as possible.
 
-`NIGHTLY=1` in the environment makes it many more histories.
+Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
@@ -26,7 +26,7 @@ EACH = settings(EACH, suppress_health_check=[*HealthCheck])
 
 
 def assert_legal(specification: Specification, order: Order) -> None:
-    """Every step is one that the specification takes, the states are those after it, and nothing overtakes what had returned."""
+    """Assert that the order is legal, reports the right states, and respects real time."""
     state: State = specification.initial
     for one, shown in zip(order.operations, order.states(), strict=True):
         state = specification.step(state, call_of(one))
@@ -39,7 +39,7 @@ def assert_legal(specification: Specification, order: Order) -> None:
 
 
 def assert_longest(part: Part, specification: Specification, possible: "list[bool]", returns: list[Operation]) -> None:
-    """All partial orders pass the returns that can be passed, and end in different states at the first that cannot."""
+    """Assert that the partial orders reach the first impassable return, each in a different state."""
     first = returns[possible.index(False)]
     ends = []
     for order in part.orders:
@@ -54,7 +54,7 @@ def assert_longest(part: Part, specification: Specification, possible: "list[boo
         assert len(set(told)) == len(told)
         assert placed.isdisjoint(told)
         assert first.completed is not None
-        # Reads of which nobody knows what they found are no candidates.
+        # Pending reads are not candidates.
         open_then = [one for one in part.operations if one.invoked < first.completed and one.id not in placed]
         assert {one.id for one in open_then if one.completed is not None or not specification.pure(call_of(one))} <= {*told}
         assert order.reasons[0][1].startswith("cannot be placed: ")
@@ -128,8 +128,8 @@ def test_values_that_are_not_unique_have_no_construction() -> None:
     assert orders_of(Register(), twice)[0].orders[0].operations == tuple(twice)
 
 
-def test_other_ends_of_an_order_as_long_are_told_too() -> None:
-    # Two writes side by side, and a read of neither: it may as well have met the one as the other.
+def test_equally_long_orders_with_other_final_states_are_included() -> None:
+    # Two concurrent writes and a read of neither value.  The register could have held either.
     history = [
         operation(0, "write", 1, None, (0, 10)),
         operation(1, "write", 2, None, (1, 11)),
@@ -142,7 +142,7 @@ def test_other_ends_of_an_order_as_long_are_told_too() -> None:
     assert len(set(ends)) == 2
 
 
-def test_every_part_has_its_own_order_and_all_that_fail_are_told() -> None:
+def test_every_part_has_an_order_and_all_invalid_parts_are_reported() -> None:
     history = [
         operation(0, "write", ("x", 1), None, (0, 1)),
         operation(1, "read", ("x", None), ("x", 1), (2, 3)),
@@ -155,7 +155,7 @@ def test_every_part_has_its_own_order_and_all_that_fail_are_told() -> None:
     assert parts["y"].orders[0].reasons[0][1] == "cannot be placed: the register holds None, not 5, as at the beginning"
 
 
-def test_what_is_not_found_in_time_is_said() -> None:
+def test_a_note_reports_an_order_that_was_not_found_in_time() -> None:
     source = random.Random(5)
     history = history_of(KINDS["stack"], source, 60, width=8, lies=0.0)
     assert analyse(Stack(), history).status is Status.VALID
@@ -187,5 +187,5 @@ def test_one_hard_part_leaves_the_others_their_share() -> None:
 
 
 @pytest.mark.parametrize("specification", [FifoQueue(), Register(), Stack()])
-def test_nothing_has_no_parts(specification: Specification) -> None:
+def test_an_empty_history_has_no_parts(specification: Specification) -> None:
     assert orders_of(specification, []) == []

@@ -1,4 +1,4 @@
-"""The monitor that a run feeds against the search over every prefix of the history: it stops at the first event beyond repair."""
+"""Compare the online monitor with a search of every prefix.  It must stop at the first violating event."""
 
 import random
 
@@ -15,11 +15,11 @@ from killpoint.properties.linearizability import online as witness
 from killpoint.properties.linearizability.checker import analyse
 
 HISTORIES = effort(600, 10_000)
-"""How many histories of each specification."""
+"""The number of histories per specification."""
 
 
 def events_of(operations: list[Operation], source: random.Random) -> list[Event]:
-    """The events of a history; of those that nobody knows the outcome of, some end `info` and some never."""
+    """Return a history's events.  Some pending operations end `info`, and the others never complete."""
     events: list[tuple[float, Event]] = []
     last = max((one.completed or one.invoked for one in operations), default=0) + 1
     for one in operations:
@@ -34,7 +34,7 @@ def events_of(operations: list[Operation], source: random.Random) -> list[Event]
 
 
 def known_by(event: Event, operations: list[Operation]) -> list[Operation]:
-    """What was known of a history when this event happened: operations that end later were pending."""
+    """Return the prefix of a history through this event.  Operations that complete later become pending."""
     now = event.index
     begun = [one for one in operations if one.invoked <= now]
     ended = [one.completed is not None and one.completed <= now for one in begun]
@@ -45,7 +45,7 @@ def known_by(event: Event, operations: list[Operation]) -> list[Operation]:
 
 
 def assert_stops_where_it_must(specification: Specification, operations: list[Operation], source: random.Random) -> bool:
-    """Whether it stopped; fails unless that was at the first event after which no order explains what had completed."""
+    """Return whether the monitor stopped, and assert that it did so at the first violating event."""
     monitor = Linearizable(specification).start()
     described = [f"{one.describe()} [{one.invoked}, {one.completed}]" for one in operations]
     for event in events_of(operations, source):
@@ -63,7 +63,7 @@ def assert_stops_where_it_must(specification: Specification, operations: list[Op
 
 
 @pytest.mark.parametrize("which", SPECIFICATIONS)
-def test_it_stops_at_the_first_event_beyond_repair(which: str) -> None:
+def test_the_monitor_stops_at_the_first_violating_event(which: str) -> None:
     specification, invent, answer, size = SPECIFICATIONS[which]
     source = random.Random(f"witness {which}")
     stopped = 0
@@ -75,7 +75,7 @@ def test_it_stops_at_the_first_event_beyond_repair(which: str) -> None:
 
 
 @pytest.mark.parametrize("which", KINDS)
-def test_it_does_so_where_monitors_would_decide(which: str) -> None:
+def test_the_monitor_also_stops_early_on_unique_values(which: str) -> None:
     kind = KINDS[which]
     source = random.Random(f"witness of {which}")
     for _ in range(HISTORIES // 2):
@@ -85,7 +85,7 @@ def test_it_does_so_where_monitors_would_decide(which: str) -> None:
 
 
 def test_a_long_run_is_followed_with_few_searches(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Four clients, three values: whatever completes fits nearby, and nothing looks at all the run again."""
+    """With four clients and three values, every completion fits locally and the whole run is never searched."""
     looked_at = []
     class Counted(witness.Search):
         def __init__(self, specification: Specification, operations: list[Operation]) -> None:
@@ -106,8 +106,8 @@ def test_a_long_run_is_followed_with_few_searches(monkeypatch: pytest.MonkeyPatc
     assert max(looked_at) < 64
 
 
-def test_what_nobody_can_follow_cheaply_is_looked_at_now_and_then_instead(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without steps to spend a witness is lost at the first search, and the verdict is the same in the end."""
+def test_an_expensive_history_falls_back_to_batch_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With no step budget, the witness is lost at its first search.  The final verdict is the same."""
     monkeypatch.setattr("killpoint.properties.linearizability.checker.LONGEST", 0)
     source = random.Random(11)
     specification, invent, answer, _size = SPECIFICATIONS["cas"]
@@ -122,8 +122,8 @@ def test_what_nobody_can_follow_cheaply_is_looked_at_now_and_then_instead(monkey
     assert min(told.values()) > 3
 
 
-def test_what_was_seen_early_must_have_been_so() -> None:
-    """A read sees an open compare-and-set; that it then fails is a contradiction, at that very event."""
+def test_an_observed_open_operation_must_not_fail() -> None:
+    """A read observes an open cas.  The violation is reported at the event where that cas fails."""
     monitor = Linearizable(CasRegister(0)).start()
     monitor.feed(Invoke(0, 0.0, "c1", 0, "cas", (0, 5)))
     monitor.feed(Invoke(1, 0.1, "c2", 1, "read"))
@@ -134,7 +134,7 @@ def test_what_was_seen_early_must_have_been_so() -> None:
 
 
 @pytest.mark.parametrize("outcome", [Outcome.OK, Outcome.FAIL, Outcome.INFO, None])
-def test_an_operation_that_the_specification_does_not_know_is_told_however_it_ends(outcome: Outcome | None) -> None:
+def test_an_unknown_function_is_an_error_for_every_outcome(outcome: Outcome | None) -> None:
     events: list[Event] = [Invoke(0, 0.0, "c1", 0, "audit")]
     if outcome is not None:
         events.append(Complete(1, 0.1, "c1", 0, outcome))
@@ -150,8 +150,8 @@ def histories(which: str, source: random.Random) -> tuple[Specification, list[Op
 
 
 @pytest.mark.parametrize("which", [*SPECIFICATIONS, *KINDS])
-def test_an_operation_that_failed_counts_for_nothing(which: str) -> None:
-    """Whatever it was, it need not have returned anything, and without it the verdict is the same."""
+def test_a_failed_operation_is_ignored(which: str) -> None:
+    """A failed operation needs no result, and removing it does not change the verdict."""
     source = random.Random(f"failed {which}")
     tried = 0
     for _ in range(100):

@@ -1,4 +1,4 @@
-"""Queues in which values occur again: pairs of enqueues and dequeues against the search, and where the search has no chance."""
+"""Queue matching with repeated values agrees with the search, and decides histories that are too hard for it."""
 
 import random
 from collections import deque
@@ -53,7 +53,7 @@ def test_pairs_agree_with_the_search() -> None:
 
 
 def recorded(size: int, clients: int, values: int, crashed: float = 0.0) -> list[Operation]:
-    """A history of a queue that grows and shrinks, whose calls take effect at a random moment; values are drawn from so many."""
+    """Generate a history of a queue that grows and shrinks, with `values` distinct values."""
     source = random.Random(size + clients + values)
     inside: deque[int] = deque()
     waiting: list[list[int]] = []
@@ -107,7 +107,7 @@ def test_a_value_that_came_out_of_turn_is_found_among_thousands(clients: int) ->
 
 @pytest.mark.parametrize("kind", [Stack, PriorityQueue, UnorderedQueue])
 def test_one_value_that_repeats_hides_no_violation_of_others(kind: type[Container | UnorderedQueue]) -> None:
-    """Eight clients put values in at once, and take them out at once, which a search would try in all orders."""
+    """Eight clients insert concurrently and then remove concurrently.  The general search would try every order."""
     into, out = kind.puts[0], kind.takes[0]
     clock = count(1)
 
@@ -134,7 +134,7 @@ TOO_OFTEN: dict[str, list[Row]] = {
 
 
 @pytest.mark.parametrize("which", TOO_OFTEN)
-def test_what_was_taken_too_often_is_told(which: str) -> None:
+def test_a_value_dequeued_too_often_is_reported(which: str) -> None:
     found = conflict(FifoQueue(), rows(*TOO_OFTEN[which]))
     assert found is not None
     assert found.deepest is not None

@@ -1,4 +1,4 @@
-"""A stretch of a history refutes it only if it is wrong, and finds what the search would look for in all that came before."""
+"""Segment checks refute only invalid histories, and find late violations without backtracking."""
 
 import random
 
@@ -24,7 +24,7 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
 
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["register", "cas", "observed cas", "mutex", "known transactions"])
-def test_what_a_stretch_refutes_has_no_order(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_history_refuted_by_a_segment_is_invalid(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     specification, invent, answer, size = SPECIFICATIONS[which]
     source = random.Random(f"stretches {which} {crashes}")
     refuted = missed = 0
@@ -38,7 +38,7 @@ def test_what_a_stretch_refutes_has_no_order(which: str, crashes: bool, monkeypa
         at = next((rank for rank in range(returns) if looks.refute(rank, 10_000)), None)
         found = at is not None
         if found:
-            # It takes that return to be impossible, which the search confirms.
+            # The search must confirm that this return cannot be passed.
             assert Search(specification, history, goal=looks.first(10_000) + 1).run(1_000_000) is False
         valid = brute_force(specification, history)
         assert not (found and valid), "\n".join(f"{one.describe()} [{one.invoked}, {one.completed}]" for one in history)
@@ -47,7 +47,7 @@ def test_what_a_stretch_refutes_has_no_order(which: str, crashes: bool, monkeypa
     assert refuted > HISTORIES // 300, f"{refuted} refuted and {missed} not: too few to show anything"
 
 
-def test_an_operation_that_was_open_at_the_beginning_lapses() -> None:
+def test_an_optional_operation_cannot_be_placed_after_its_return() -> None:
     """The last write of 1 returned before the stretch ends, so it does not explain a read that comes later."""
     write = operation(0, "write", 1, None, (0, 41))
     others = [operation(number, "write", 2, None, (2 * number, 2 * number + 1)) for number in range(1, 40)]
@@ -59,7 +59,7 @@ def test_an_operation_that_was_open_at_the_beginning_lapses() -> None:
 
 
 def long_history(returns: int) -> list[Operation]:
-    """Eight clients whose writes all overlap, eight by eight; and in the end a read of what cannot be there any more."""
+    """Return rounds of eight concurrent writes, followed by a read of an overwritten value."""
     operations = []
     for turn in range(returns // 8):
         at = 20 * turn
@@ -72,14 +72,14 @@ def long_history(returns: int) -> list[Operation]:
 
 @pytest.mark.parametrize("seed", [0, 1, 5, 7])
 def test_the_read_that_nothing_explains_is_named_and_not_one_before_it(seed: int) -> None:
-    """A search turns back some returns before it, where it sees that there is no hope; these four are refuted by stretches."""
+    """Lookahead stops the search a few returns before the bad read.  Segments refute these four histories."""
     specification, invent, answer, _size = SPECIFICATIONS["cas"]
     history = random_history(random.Random(seed), specification, invent, answer, 2500, width=16, pending=0.0, wrong=0.0)
     history = judged(specification, history)
     reads = [place for place, one in enumerate(history) if one.function == "read"]
     late = reads[9 * len(reads) // 10]
     history[late] = msgspec.structs.replace(history[late], result=3)
-    # Somebody writes it, but later: of a value that nobody wrote a look is enough.
+    # Write the value later, because an unwritten value would be refuted without a search.
     after = 1 + max(one.completed or 0 for one in history)
     history.append(operation(len(history), "write", 3, None, (after, after + 1)))
     analysis = analyse(specification, history)
@@ -88,8 +88,8 @@ def test_the_read_that_nothing_explains_is_named_and_not_one_before_it(seed: int
     assert analysis.deepest.stuck is history[late]
 
 
-def test_steps_do_not_grow_with_what_came_before() -> None:
-    """Which the search alone would try over and over."""
+def test_steps_do_not_grow_with_the_valid_prefix() -> None:
+    """The plain search would backtrack through the whole prefix."""
     history = long_history(4000)
     assert Search(CasRegister(), history).run(5 * FIRST_LOOK) is None, "the search needs no help here"
     analysis = analyse(CasRegister(), history, None)
@@ -106,7 +106,7 @@ def test_too_little_budget_concludes_nothing() -> None:
     assert looks.refute(len(history) - 1, 10_000)
 
 
-def test_objects_without_end_have_no_stretches() -> None:
+def test_segments_do_not_apply_to_unbounded_models() -> None:
     steps = [operation(number, "inc", None, None, (2 * number, 2 * number + 1)) for number in range(400)]
     history = [*steps, operation(400, "read", None, 7, (1000, 1001))]
     looks = Stretches(Counter(), history)

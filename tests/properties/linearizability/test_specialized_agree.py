@@ -1,6 +1,6 @@
-"""Every monitor against the search and against an oracle that tries all orders, on random histories without repeated values.
+"""Compare every specialized checker with the search and with brute force, on random histories with unique values.
 
-`NIGHTLY=1` in the environment makes it many more.
+Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
@@ -18,7 +18,7 @@ from killpoint.properties.linearizability.specialized import conflict, method
 from killpoint.properties.specification import Refusal, State, call_of
 
 HISTORIES = effort(10_000, 100_000)
-"""How many histories over all kinds, half of them with operations whose outcome nobody knows."""
+"""The total number of histories.  Half of them have pending operations."""
 
 EACH = settings(max_examples=-(-HISTORIES // (2 * len(KINDS))), deadline=None, derandomize=True, database=None)
 EACH = settings(EACH, suppress_health_check=[*HealthCheck])
@@ -37,7 +37,7 @@ def made(kind: Kind, seed: int, *, crashes: bool) -> list[Operation]:
 
 
 def agrees(kind: Kind, history: list[Operation]) -> tuple[bool, bool]:
-    """Whether the history is linearizable, and whether the monitor said so; fails if anybody disagrees."""
+    """Assert that all checkers agree.  Return whether the history is linearizable, and whether the specialized checker decided it."""
     specification = kind.specification
     expected = permutable(kind, history)
     parts: dict[object, list[Operation]] = {}
@@ -71,7 +71,7 @@ def assert_legal(specification: object, order: list[Operation]) -> None:
 
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", KINDS)
-def test_monitor_search_and_oracle_agree(which: str, crashes: bool) -> None:
+def test_specialized_checker_search_and_oracle_agree(which: str, crashes: bool) -> None:
     kind = KINDS[which]
     counts = {(valid, decided): 0 for valid in (True, False) for decided in (True, False)}
 

@@ -1,4 +1,4 @@
-"""What monitors answer with is small, or is at least refuted by the search at once, with however many operations in the history."""
+"""The conflicts from specialized checkers are small, or at least quick to refute, however long the history is."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ History = list[Operation]
 
 
 def pending(function: str, arguments: list[object], begin: int = 0) -> History:
-    """Calls of which nobody knows whether they happened."""
+    """Return one pending operation for each argument."""
     return [operation(begin + at, function, argument, None, (begin + at, None)) for at, argument in enumerate(arguments)]
 
 
@@ -42,7 +42,7 @@ def after(at: int, function: str, argument: object = None, result: object = None
 
 
 def never_empty(put: str, take: str) -> History:
-    """A dequeue of nothing during which there was always something: each value comes before the one before it has gone."""
+    """Return a history with an empty removal, although each value is inserted before the previous one is removed."""
     done = [operation(0, put, 0, None, (1, 2))]
     for value in range(1, MANY):
         done.append(operation(2 * value, put, value, None, (10 * value, 10 * value + 1)))
@@ -72,7 +72,7 @@ CORES: dict[str, tuple[Specification, History, int]] = {
         8,
     ),
     "stack": (Stack(), never_empty("push", "pop"), 4),
-    # These have no bound: all of a chain, and all that was in a queue meanwhile, is needed to exclude an order.
+    # These conflicts are unbounded.  They need the whole chain, or every value that passed through the queue.
     "chain": (
         CasRegister(),
         [

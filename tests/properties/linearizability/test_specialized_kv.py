@@ -1,4 +1,4 @@
-"""Key-value stores without the search: every way in which values can be wrong, told by few operations however long they are."""
+"""The key-value checker finds each kind of violation, and explains it with few operations however long the values are."""
 
 import random
 
@@ -15,7 +15,7 @@ Line = tuple[str, Value, Value] | tuple[str, Value, Value, tuple[int, int | None
 
 
 def history(*lines: Line) -> list[Operation]:
-    """Operations of key "k", one after another unless told."""
+    """Build operations on the key "k", sequential by default."""
     operations = []
     for number, (function, text, result, *rest) in enumerate(lines):
         span = rest[0] if rest else (10 * number, 10 * number + 1)
@@ -36,7 +36,7 @@ def append(text: Value, *span: int | None) -> Line:
 
 
 LONG: list[Line] = [get(None, 10_000 + number, None) for number in range(20)]
-"""Gets of which nobody knows anything: with them a history is too long for all of it to be told."""
+"""Pending gets that make a history too long to be shown in full."""
 
 VIOLATIONS: dict[str, tuple[list[Line], str, int]] = {
     "never written": ([append("a"), get("ax")], "nobody wrote 'x'", 2),
@@ -76,7 +76,7 @@ VIOLATIONS: dict[str, tuple[list[Line], str, int]] = {
 
 
 @pytest.mark.parametrize("which", VIOLATIONS)
-def test_a_violation_is_found_and_told_by_few(which: str) -> None:
+def test_a_violation_is_explained_by_few_operations(which: str) -> None:
     lines, why, most = VIOLATIONS[which]
     operations = history(*lines, *LONG)
     assert Search(KeyValue(), operations).run(1 << 20) is False
@@ -112,7 +112,7 @@ def test_a_key_that_is_never_empty_is_not_read_as_empty() -> None:
         [put("1"), put("10"), get("10")],
     ],
 )
-def test_what_is_right_is_found_right(lines: list[Line]) -> None:
+def test_valid_histories_pass(lines: list[Line]) -> None:
     operations = history(*lines)
     assert Search(KeyValue(), operations).run(1 << 20) is True
     assert conflict(KeyValue(), operations) == NONE
@@ -129,7 +129,7 @@ def test_what_is_right_is_found_right(lines: list[Line]) -> None:
         [append("1", 0, None), append("1"), get("1")],
     ],
 )
-def test_what_is_ambiguous_is_left_to_the_search(lines: list[Line]) -> None:
+def test_ambiguous_values_are_left_to_the_search(lines: list[Line]) -> None:
     operations = history(*lines)
     assert conflict(KeyValue(), operations) is None
     analysis = analyse(KeyValue(), operations)
@@ -137,7 +137,7 @@ def test_what_is_ambiguous_is_left_to_the_search(lines: list[Line]) -> None:
     assert analysis.method.startswith("by search")
 
 
-def test_nothing_cannot_be_appended_to_what_is_no_text() -> None:
+def test_an_empty_append_to_a_non_string_is_an_error() -> None:
     operations = history(put(5), append(""), get(5))
     assert conflict(KeyValue(), operations) is None
     with pytest.raises(SpecificationError, match="append joins strings, not 5 and ''"):
@@ -156,7 +156,7 @@ def test_long_values_are_refuted_by_few_operations() -> None:
 
 
 def test_pending_operations_cost_nothing() -> None:
-    """A thousand appends of which nobody knows, some of which were seen: the search would try their orders."""
+    """Some of a thousand pending appends are observed.  The general search would try their orders."""
     source = random.Random(5)
     lines: list[Line] = [append(f"{number},", number, None) for number in range(1000)]
     order = source.sample(range(1000), 200)
@@ -171,7 +171,7 @@ def test_pending_operations_cost_nothing() -> None:
     assert refuted.steps < 100
 
 
-def test_keys_are_judged_one_by_one() -> None:
+def test_keys_are_checked_separately() -> None:
     """An ambiguous key goes to the search, the others do not."""
     clear = [operation(number, "append", ("a", f"{number},"), None, (number, number + 100)) for number in range(50)]
     vague = [operation(100 + number, "append", ("b", "x"), None, (200 + 2 * number, 201 + 2 * number)) for number in range(3)]
@@ -183,8 +183,8 @@ def test_keys_are_judged_one_by_one() -> None:
     assert analyse(KeyValue(), [*clear, *vague, wrong]).status is Status.INVALID
 
 
-def test_a_get_that_returned_nothing_is_told_as_it_was() -> None:
-    """Not as the text that a missing key stands for."""
+def test_a_get_of_none_is_shown_as_none() -> None:
+    """The evidence shows None, not the value of a missing key."""
     verdict = Linearizable(KeyValue()).judge(history(put("a"), get(None)))
     assert verdict.evidence is not None
     assert any("key 'k' holds 'a', not None" in line for line in verdict.evidence.lines)
@@ -192,8 +192,8 @@ def test_a_get_that_returned_nothing_is_told_as_it_was() -> None:
 
 @pytest.mark.parametrize("appends", [True, False])
 @pytest.mark.parametrize("more", [[], LONG])
-def test_what_people_are_told_that_a_key_holds_is_what_it_held(appends: bool, more: list[Line]) -> None:
-    """Where one operation follows another there is no doubt about it.  Of a long history the words may speak of some texts only."""
+def test_the_reported_value_of_a_key_is_its_real_value(appends: bool, more: list[Line]) -> None:
+    """In a sequential history the key's value is certain.  For a long history, the message may mention only some strings."""
     source = random.Random(7)
     told = 0
     for _ in range(400):
@@ -215,7 +215,7 @@ def test_what_people_are_told_that_a_key_holds_is_what_it_held(appends: bool, mo
     assert told > 10
 
 
-def test_a_short_history_is_told_with_all_that_was_written() -> None:
+def test_a_short_history_is_shown_with_all_writes() -> None:
     verdict = Linearizable(KeyValue()).judge(history(put("a"), append("b"), get("ac")))
     assert verdict.evidence is not None
     assert verdict.evidence.operations == (0, 1, 2)

@@ -1,4 +1,4 @@
-"""Queues, stacks, sets, counters and locks as specifications: the search against all orders, where values repeat, and what is refused."""
+"""The models of queues, stacks, sets, counters and locks: their refusals, and the search against brute force with repeated values."""
 
 import random
 
@@ -38,7 +38,7 @@ from killpoint.properties.models.queues import Container
 from killpoint.properties.specification import Refusal, State
 
 HISTORIES = effort(450, 10_000)
-"""How many of each kind."""
+"""The number of histories per model."""
 
 
 def holding(put: str, take: str) -> tuple[Invent, Answer]:
@@ -100,7 +100,7 @@ class First(Register):
 
 
 class AtMostTwo:
-    """Mixed in: whoever writes more writes two."""
+    """A mixin that caps written values at 2."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         call = call._replace(argument=min(call.argument, 2)) if isinstance(call.argument, int) else call
@@ -108,7 +108,7 @@ class AtMostTwo:
 
 
 class Capped(AtMostTwo, Register):
-    """A register that says nothing itself."""
+    """A register whose `step` comes only from a mixin."""
 
 
 class FromZero(Register):
@@ -125,7 +125,7 @@ class Ring(FifoQueue):
 
 
 class Middle(Container):
-    """Gives out what is in the middle."""
+    """Removes the middle value."""
 
     puts = ("put",)
     takes = ("take",)
@@ -141,14 +141,14 @@ class Middle(Container):
 
 
 class Pile(Stack):
-    """A stack with other words."""
+    """A stack with other function names."""
 
     puts = ("lay",)
     takes = ("lift",)
 
 
 class Basket(UnorderedQueue):
-    """A queue without order, with other words."""
+    """An unordered queue with other function names."""
 
     puts = ("lay",)
     takes = ("lift",)
@@ -182,7 +182,7 @@ SPECIFICATIONS: dict[str, tuple[Specification, Invent, Answer]] = {
 
 @pytest.mark.parametrize("which", SPECIFICATIONS)
 def test_search_agrees_with_every_order(which: str) -> None:
-    """What a specification says of its calls (pure, may enable, interchangeable states) loses nothing."""
+    """The hints (`pure`, `may_enable` and `reducer`) never prune a valid order."""
     specification, invent, answer = SPECIFICATIONS[which]
     source = random.Random(f"specification {which}")
     found = {True: 0, False: 0}
@@ -201,9 +201,9 @@ def test_search_agrees_with_every_order(which: str) -> None:
     assert min(found.values()) > HISTORIES // 15, f"too one-sided to show anything: {found}"
 
 
-def test_what_is_said_of_steps_holds_until_somebody_steps_otherwise() -> None:
+def test_hints_are_inherited_unless_step_is_overridden() -> None:
     class Clamped(Register):
-        """Says itself that reads are reads."""
+        """Declares `pure` itself, so that hint is kept."""
 
         pure = Register.pure
 
@@ -218,7 +218,7 @@ def test_what_is_said_of_steps_holds_until_somebody_steps_otherwise() -> None:
 
 
 def refusal(specification: Specification, *calls: tuple[str, Value, Value]) -> str:
-    """What the last of these calls, one after another, is refused with."""
+    """Apply the calls in order, and return the refusal of the last one."""
     state = specification.initial
     for function, argument, result in calls:
         following = specification.step(state, Call(function, argument, result))
@@ -277,7 +277,7 @@ REFUSED: list[tuple[Specification, list[tuple[str, Value, Value]], str]] = [
 
 
 @pytest.mark.parametrize(("specification", "calls", "words"), REFUSED)
-def test_refusals_are_said_in_words(specification: Specification, calls: list[tuple[str, Value, Value]], words: str) -> None:
+def test_refusals_have_readable_reasons(specification: Specification, calls: list[tuple[str, Value, Value]], words: str) -> None:
     assert refusal(specification, *calls[:-1]) == ""
     assert refusal(specification, *calls) == words
 
@@ -299,7 +299,7 @@ WRONG: list[tuple[Specification, str, Value, Value, str]] = [
 
 
 @pytest.mark.parametrize(("specification", "function", "argument", "result", "words"), WRONG)
-def test_what_has_another_shape_is_turned_down(
+def test_malformed_operations_are_rejected(
     specification: Specification, function: str, argument: Value, result: Value, words: str
 ) -> None:
     with pytest.raises(SpecificationError) as error:
@@ -307,7 +307,7 @@ def test_what_has_another_shape_is_turned_down(
     assert words in str(error.value)
 
 
-def test_values_that_do_not_compare_are_turned_down() -> None:
+def test_incomparable_values_are_rejected() -> None:
     history = [operation(0, "insert", 1, None, (0, 1)), operation(1, "insert", "x", None, (2, 3)), operation(2, "poll", None, 1, (4, 5))]
     with pytest.raises(SpecificationError, match="'x' and 1 do not compare, so neither has the higher priority"):
         Linearizable(PriorityQueue()).judge(history)
@@ -323,7 +323,7 @@ def test_pairs_compare_by_priority_first() -> None:
     assert Linearizable(PriorityQueue()).judge(history).status is Status.VALID
 
 
-def test_where_no_client_is_named_the_process_is_it() -> None:
+def test_the_client_defaults_to_the_process() -> None:
     history = [
         operation(0, "acquire", None, None, (0, 1), process="c1"),
         operation(1, "release", None, None, (2, 3), process="c2"),
@@ -335,8 +335,8 @@ def test_where_no_client_is_named_the_process_is_it() -> None:
 
 @pytest.mark.parametrize("again", ["c1/2", "c1.2"])
 @pytest.mark.parametrize("specification", [OwnedMutex(), ReentrantMutex(), FencedMutex()], ids=lambda one: one.name)
-def test_a_lock_is_still_its_clients_after_an_unknown_outcome(specification: Specification, again: str) -> None:
-    """Which goes on under another name then; a process that was recorded under such a name is another client."""
+def test_a_client_keeps_its_lock_after_an_unknown_outcome(specification: Specification, again: str) -> None:
+    """After `info`, the client continues under a new process name.  Without `info`, such a name is a different client."""
 
     def status(outcome: Outcome) -> Status:
         events = [
@@ -350,7 +350,7 @@ def test_a_lock_is_still_its_clients_after_an_unknown_outcome(specification: Spe
     assert status(Outcome.FAIL) is Status.INVALID
 
 
-def test_what_is_in_the_way_of_a_value_is_blamed_and_not_the_value() -> None:
+def test_the_explanation_blames_the_blocking_value() -> None:
     puts = [operation(0, "enqueue", 1, None, (0, 1), process="c1"), operation(1, "enqueue", 2, None, (2, 3), process="c2")]
     verdict = Linearizable(FifoQueue()).judge([*puts, operation(2, "dequeue", None, 2, (4, 5))])
     assert verdict.evidence is not None

@@ -1,4 +1,4 @@
-"""A planted violation for every pattern of every monitor."""
+"""A planted violation for every pattern of every specialized checker."""
 
 import pytest
 from rows import Row, ask, cas, pop, push, put, read, rows, take, write
@@ -233,8 +233,8 @@ def test_planted_violations_are_found_and_explained(which: str) -> None:
     assert analyse(specification, history).method == method(specification)
 
 
-def test_a_note_on_another_read_than_the_one_that_cannot_be_placed_says_whose_it_is() -> None:
-    """The first read shows what nobody had added yet, and the last one misses it: the note is about the last."""
+def test_a_note_about_a_different_read_names_its_process() -> None:
+    """The first read contains an element before its add, and the last read lacks it.  The note is about the last read."""
     history = rows(read((1,), 0, 1), ("add", 1, None, 2, 3), read((), 4, 5))
     verdict = Linearizable(GrowSet()).judge(history)
     assert verdict.evidence is not None
@@ -242,7 +242,7 @@ def test_a_note_on_another_read_than_the_one_that_cannot_be_placed_says_whose_it
     assert verdict.evidence.lines[1] == "(1 was added before, and a read of p2 does not show it)"
 
 
-def test_a_register_does_not_hold_what_only_the_operation_in_question_would_write() -> None:
+def test_the_reported_state_excludes_the_stuck_operations_own_write() -> None:
     history = rows(cas(0, 2, 0, 1), cas(1, 0, 2, None))
     verdict = Linearizable(CasRegister()).judge(history)
     assert verdict.evidence is not None
@@ -250,7 +250,7 @@ def test_a_register_does_not_hold_what_only_the_operation_in_question_would_writ
 
 
 @pytest.mark.parametrize("specification", [FifoQueue(), PriorityQueue(), UnorderedQueue()])
-def test_whoever_took_another_value_is_not_blamed_for_what_is_in_a_queue(specification: Specification) -> None:
+def test_an_unrelated_dequeue_is_not_blamed_for_a_nonempty_queue(specification: Specification) -> None:
     history = rows(put(3, 0, 1), put(0, 2, 6), take(0, 3, 5), put(3, 4, 7), take(None, 8, 9))
     if isinstance(specification, FifoQueue):
         history = rows(put(0, 0, 1), put(3, 2, 3), take(0, 4, 5), put(3, 6, 7), take(None, 8, 9))

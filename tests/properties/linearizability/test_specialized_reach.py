@@ -1,4 +1,4 @@
-"""What monitors decide by themselves, however long it is, what they leave to the search, and how few operations tell why."""
+"""Which histories the specialized checkers decide, which they leave to the search, and how small their conflicts are."""
 
 import random
 from collections.abc import Sequence
@@ -51,7 +51,7 @@ def long_history(which: str, size: int) -> tuple[Kind, list[Operation]]:
 
 
 @pytest.mark.parametrize("which", [name for name in KINDS if name not in ("set", "growing set", "counter of steps")])
-def test_long_histories_that_are_right_pass(which: str) -> None:
+def test_long_valid_histories_pass(which: str) -> None:
     kind, history = long_history(which, 10_000 if which != "priority queue" else 100)
     analysis = analyse(kind.specification, history, 0)
     assert (analysis.status, analysis.steps, analysis.method) == (Status.VALID, 0, method(kind.specification))
@@ -69,12 +69,12 @@ def counted(size: int, function: str, back: str, value_of: "dict[str, str]") -> 
 
 
 @pytest.mark.parametrize(("specification", "function", "back"), [(Set(), "add", "remove"), (PriorityQueue(), "insert", "poll")])
-def test_long_histories_of_what_comes_and_goes_pass(specification: Specification, function: str, back: str) -> None:
+def test_long_histories_with_inserts_and_removals_pass(specification: Specification, function: str, back: str) -> None:
     history = counted(10_000, function, back, {"remove": "argument", "poll": "result"})
     assert analyse(specification, history, 0).status is Status.VALID
 
 
-def test_a_violation_at_the_end_of_a_long_history_is_told_in_a_few_operations() -> None:
+def test_a_late_violation_is_explained_by_few_operations() -> None:
     for which, last in {
         "queue": [put(-1, 0, 1), put(-2, 2, 3), take(-2, 4, 5)],
         "stack": [push(-1, 0, 1), push(-2, 2, 3), pop(-1, 4, 5)],
@@ -110,7 +110,7 @@ def test_a_deep_stack_is_taken_down_layer_by_layer() -> None:
     assert len(found.operations) == 3
 
 
-# -- not for monitors -----------------------------------------------------------------------------------
+# -- histories that are left to the search
 
 ASIDE: dict[str, tuple[Specification, Sequence[Row]]] = {
     "a value pushed twice, once by a client that crashed": (Stack(), [push(1, 0, 1), push(1, 2, None)]),
@@ -125,7 +125,7 @@ ASIDE: dict[str, tuple[Specification, Sequence[Row]]] = {
 
 
 @pytest.mark.parametrize("which", ASIDE)
-def test_monitors_step_aside_where_they_cannot_tell(which: str) -> None:
+def test_specialized_checkers_return_none_when_undecided(which: str) -> None:
     specification, given = ASIDE[which]
     history = rows(*given)
     assert conflict(specification, history) is None
@@ -138,7 +138,7 @@ PAIRS += [((1, "b"), (1, "a")), (1, "a")]
 
 @pytest.mark.parametrize("values", PAIRS)
 def test_priorities_may_be_anything_that_compares(values: tuple[Value, Value], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The last pair does not."""
+    """The last pair of values is not comparable."""
     monkeypatch.setattr(monitors, "MANY", 0)
     high, low = values
     history = [put(high, 0, 1, "insert"), put(low, 2, 3, "insert"), take(low, 4, 5, "poll"), take(high, 6, 7, "poll")]
@@ -164,16 +164,16 @@ def test_a_failed_comparison_that_counts_leaves_a_valid_history_to_the_search() 
     assert stale in found.operations
 
 
-def test_elements_that_are_not_for_the_monitor_are_searched_and_others_are_not() -> None:
+def test_only_undecided_set_elements_are_searched() -> None:
     twice = rows(("add", "x", None, 0, 1), ("remove", "x", None, 2, 3), ("add", "x", True, 4, 5), ("add", "y", None, 6, 7))
     analysis = analyse(Set(), twice)
     assert analysis.status is Status.VALID
     assert analysis.method.startswith("by the life of each element and by search, in ")
 
 
-def test_a_specification_of_somebodys_own_is_searched() -> None:
+def test_a_subclass_with_its_own_step_is_searched() -> None:
     class Forgetful(FifoQueue):
-        """Loses what it is given."""
+        """Drops every enqueued value."""
 
         def step(self, state: State, call: Call) -> State | Refusal:
             return state if call.function == "enqueue" else super().step(state, call)
@@ -188,7 +188,7 @@ def test_a_specification_of_somebodys_own_is_searched() -> None:
     assert analyse(Renamed(), history).status is Status.INVALID
 
 
-def test_events_far_apart_or_at_the_same_moment_are_numbered_anew() -> None:
+def test_sparse_or_tied_events_are_renumbered() -> None:
     apart = [
         operation(one.id, one.function, one.argument, one.result, (one.invoked * 10**12, (one.completed or 0) * 10**12))
         for one in rows(put(1, 0, 1), put(2, 2, 3), take(2, 4, 5), take(1, 6, 7))
@@ -214,7 +214,7 @@ def test_queues_by_key_are_decided_key_by_key() -> None:
     assert analyse(Independent(CasRegister()), stale).status is Status.INVALID
 
 
-def test_counters_begin_where_they_are_told() -> None:
+def test_counters_start_at_their_initial_value() -> None:
     history = rows(("dec", None, None, 0, 1), read(9, 2, 3))
     assert conflict(Counter(10), history) == conflict(Counter(10), [])
     found = conflict(Counter(), history)
@@ -222,7 +222,7 @@ def test_counters_begin_where_they_are_told() -> None:
     assert found.operations
 
 
-def test_thousands_of_increments_are_told_by_a_few() -> None:
+def test_thousands_of_increments_are_folded_into_a_small_conflict() -> None:
     history = [operation(n, "inc", None, None, (2 * n, 2 * n + 1)) for n in range(5_000)]
     history.append(operation(5_000, "read", None, 4_990, (10_000, 10_001)))
     verdict = Linearizable(Counter()).judge(history)
@@ -249,7 +249,7 @@ NOWHERE: dict[str, tuple[Specification, Sequence[Row], str]] = {
 
 
 @pytest.mark.parametrize("which", NOWHERE)
-def test_what_came_from_nowhere_is_refuted_at_once_though_values_repeat_and_clients_crashed(which: str) -> None:
+def test_an_unwritten_value_is_refuted_at_once_despite_repeats_and_crashes(which: str) -> None:
     specification, given, why = NOWHERE[which]
     history = rows(*given)
     analysis = analyse(specification, history)
@@ -257,8 +257,8 @@ def test_what_came_from_nowhere_is_refuted_at_once_though_values_repeat_and_clie
     assert analysis.steps < 10
 
 
-def test_a_chain_is_told_from_its_beginning_only_where_that_is_near() -> None:
-    """A stale read after 5 or 5,000 compare-and-sets: with all of them, or to a register that holds what they left."""
+def test_only_a_short_cas_chain_is_shown_from_its_start() -> None:
+    """A stale read follows 5 or 5,000 cas operations.  The conflict includes the short chain, and replaces the long one by its value."""
     for size in (5, 5_000):
         history = [operation(0, "write", 0, None, (0, 1))]
         history += [operation(n, "cas", (n - 1, n), None, (2 * n, 2 * n + 1)) for n in range(1, size)]
@@ -271,7 +271,7 @@ def test_a_chain_is_told_from_its_beginning_only_where_that_is_near() -> None:
         assert f"the register holds {size - 1}, not {size - 2}" in lines
 
 
-def test_a_read_of_thousands_of_elements_is_told_in_short_lines() -> None:
+def test_a_read_of_thousands_of_elements_is_shown_in_short_lines() -> None:
     history = [operation(n, "add", n, n, (2 * n, 2 * n + 1)) for n in range(5_000)]
     history.append(operation(5_000, "read", None, tuple(range(1, 5_000)), (10_000, 10_001)))
     verdict = Linearizable(GrowSet()).judge(history)

@@ -1,4 +1,4 @@
-"""The small states that a search has for stores: the same verdicts and steps as with whole values, in linear memory."""
+"""Compact key-value states give the same verdicts and steps as whole values, in linear memory."""
 
 import random
 import tracemalloc
@@ -13,7 +13,7 @@ from killpoint.properties.specification import Refusal
 
 
 class Whole(KeyValue):
-    """A store of its own, whose states in a search are values."""
+    """A subclass, so the search uses whole values as states."""
 
 
 def drawn(texts: list[Value]) -> tuple[object, Answer]:
@@ -35,14 +35,14 @@ def drawn(texts: list[Value]) -> tuple[object, Answer]:
 
 @pytest.mark.parametrize("missing", ["", "a", None])
 @pytest.mark.parametrize("texts", [["a", "b"], ["a", "aa", "ab", ""], ["1", "11", "2", "12"]])
-def test_places_and_values_give_the_same_verdicts(texts: list[Value], missing: Value) -> None:
+def test_compact_and_whole_states_give_the_same_verdicts(texts: list[Value], missing: Value) -> None:
     invent, answer = drawn(texts)
     source = random.Random(f"{texts} {missing}")
     found = {True: 0, False: 0}
     for _ in range(60):
         options = {"width": source.choice([2, 4]), "pending": source.choice([0.0, 0.3]), "wrong": source.choice([0.0, 0.2])}
         history = random_history(source, KeyValue(), invent, answer, source.randrange(2, 9), **options)  # type: ignore[arg-type]
-        # Nothing can be appended to nothing.
+        # Appending to None is an error.
         history = [one for one in history if one.outcome is not Outcome.FAIL and (missing is not None or one.function != "append")]
         store, whole = KeyValue(missing=missing), Whole(missing=missing)
         expected = brute_force(store, history)
@@ -53,8 +53,8 @@ def test_places_and_values_give_the_same_verdicts(texts: list[Value], missing: V
     assert min(found.values()) > 5, found
 
 
-def test_every_step_is_that_of_the_store() -> None:
-    """Along random walks: what a get may show is the same, whichever way the value came about."""
+def test_every_step_matches_the_store() -> None:
+    """Along random walks, both models accept the same gets."""
     source = random.Random(3)
     refused = 0
     for _ in range(300):
@@ -76,7 +76,7 @@ def test_every_step_is_that_of_the_store() -> None:
     assert refused > 1000
 
 
-def test_what_cannot_be_joined_is_told_as_by_the_store() -> None:
+def test_an_invalid_append_raises_the_stores_error() -> None:
     history = [operation(0, "put", ("k", 5), None, (0, 1)), operation(1, "append", ("k", "x"), None, (2, 3))]
     with pytest.raises(SpecificationError, match="append joins strings, not 5 and 'x'"):
         Search(KeyValue(), history).run(100)

@@ -1,4 +1,4 @@
-"""Many registers in one history, with (key, value) as their values: judged key by key."""
+"""Histories of many registers with (key, value) arguments are detected and checked key by key."""
 
 import random
 from collections import defaultdict
@@ -29,7 +29,7 @@ def keyed(key: int, plain: Operation) -> Operation:
 
 
 @pytest.mark.parametrize("make", [Register, CasRegister])
-def test_it_is_linearizable_if_and_only_if_every_key_is(make):
+def test_a_history_is_linearizable_if_and_only_if_every_key_is(make):
     source = random.Random("independent")
     found = {True: 0, False: 0}
     for _ in range(300):
@@ -64,7 +64,7 @@ def test_histories_of_many_registers_are_recognised():
     ],
     ids=["no reads", "plain reads", "reads with values"],
 )
-def test_what_may_be_one_register_of_pairs_is_left_alone(others):
+def test_a_possible_register_of_pairs_is_not_treated_as_keyed(others):
     assert not is_keyed([WRITE, *others], READING)
 
 
@@ -78,7 +78,7 @@ def test_what_may_be_one_register_of_pairs_is_left_alone(others):
         (operation(2, "read", (7, None), None, (4, 5)), "names no key in its answer"),
     ],
 )
-def test_where_others_name_a_key_all_must(other, words):
+def test_mixing_keyed_and_unkeyed_operations_is_an_error(other, words):
     for history in ([WRITE, READ, other], [other, WRITE, READ]):
         with pytest.raises(SpecificationError, match=words) as caught:
             is_keyed(history, READING)
@@ -95,7 +95,7 @@ def test_a_transaction_without_a_key_among_others():
             is_keyed([named, operation(1, "txn", without, without, (2, 3))], frozenset({"txn"}))
 
 
-def test_the_line_of_an_operation_without_a_key_is_told(tmp_path):
+def test_the_error_names_the_line_of_an_unkeyed_operation(tmp_path):
     path = tmp_path / "h.edn"
     lines = []
     for function, argument, result in (("write", "[7 1]", "[7 1]"), ("write", "5", "5"), ("read", "[7 nil]", "[7 1]")):
@@ -119,7 +119,7 @@ def cas(number: int, argument: object) -> Operation:
     return operation(number, "cas", argument, argument, (2 * number, 2 * number + 1))
 
 
-def test_what_was_expected_says_whether_there_is_one_register():
+def test_expected_cas_values_decide_whether_a_history_is_keyed():
     pairs = [operation(0, "write", (1, 2), None, (0, 1))]
     assert not is_keyed([*pairs, cas(1, ((1, 2), (3, 4)))], READING), "(1, 2) was there, and 3 not in any register called (1, 2)"
     assert not is_keyed([*pairs, cas(1, (0, (3, 4)))], READING, 0), "it begins with 0"
@@ -162,7 +162,7 @@ def test_one_object_whose_values_are_pairs_is_one_object(model, rows, status, tm
     assert (verdict.status, "by key" in verdict.name) == ([Status.VALID, Status.INVALID][status], False), verdict
 
 
-def test_keys_may_stand_apart(tmp_path):
+def test_keys_may_be_in_a_separate_field(tmp_path):
     path = tmp_path / "h.edn"
     lines = []
     for key in ("x", "y"):
@@ -174,7 +174,7 @@ def test_keys_may_stand_apart(tmp_path):
     assert (verdict.name, verdict.status) == ("Linearizable(Register by key)", Status.VALID)
 
 
-def test_a_violation_says_what_that_key_held():
+def test_a_violation_shows_the_value_of_its_key():
     wrong = operation(1, "read", (7, None), (7, 2), (2, 3))
     verdict = Linearizable(Independent(Register())).judge([WRITE, wrong])
     assert verdict.name == "Linearizable(Register by key)"

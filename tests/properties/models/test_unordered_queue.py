@@ -1,4 +1,4 @@
-"""Queues without an order: the monitor, the search and all orders agree, and each of the three patterns is found."""
+"""The unordered queue checker agrees with the search and with brute force, and finds each of its three patterns."""
 
 import random
 from collections import Counter
@@ -17,7 +17,7 @@ HISTORIES = effort(1_500, 20_000)
 
 
 def possible(history: list[Operation]) -> bool:
-    """True if some order of all that completed, and of some that did not, explains every result."""
+    """Return True if some order of all completed and some pending operations explains every result."""
 
     @cache
     def follow(done: frozenset[int], inside: tuple[Value, ...]) -> bool:
@@ -47,7 +47,7 @@ def possible(history: list[Operation]) -> bool:
 
 
 def recorded(source: random.Random, *, unique: bool, pending: float) -> list[Operation]:
-    """Up to nine operations of three clients on a queue that gives out anything, some of whose answers are wrong."""
+    """Generate up to nine operations by three clients on an unordered queue, with some wrong results."""
     inside: list[int] = []
     open_calls: list[tuple[int, str, int | None, int, list[int | None]]] = []
     found = []
@@ -80,7 +80,7 @@ def recorded(source: random.Random, *, unique: bool, pending: float) -> list[Ope
 
 @pytest.mark.parametrize("pending", [0.0, 0.25])
 @pytest.mark.parametrize("unique", [True, False])
-def test_the_monitor_the_search_and_all_orders_agree(unique: bool, pending: float) -> None:
+def test_specialized_checker_search_and_brute_force_agree(unique: bool, pending: float) -> None:
     source = random.Random(f"bags {unique} {pending}")
     tally: Counter[str] = Counter()
     for _ in range(HISTORIES // 4):
@@ -116,13 +116,13 @@ def take(number: int, value: int | None, *span: int | None) -> Operation:
         ([put(0, 1), put(1, 1), take(2, None)], "1 is in it, so it is not empty"),
     ],
 )
-def test_each_pattern_is_found_and_told(history: list[Operation], words: str) -> None:
+def test_each_pattern_is_found_and_explained(history: list[Operation], words: str) -> None:
     verdict = Linearizable(UnorderedQueue()).judge(history)
     assert verdict.evidence is not None
     assert words in "\n".join((verdict.reason, *verdict.evidence.lines))
 
 
-def test_what_was_put_in_may_come_out_in_any_order_or_never() -> None:
+def test_values_may_be_dequeued_in_any_order_or_never() -> None:
     history = [put(0, 1), put(1, 2), put(2, 3), take(3, 3), take(4, 1)]
     verdict = Linearizable(UnorderedQueue()).judge(history)
     assert verdict.status is Status.VALID
@@ -131,6 +131,6 @@ def test_what_was_put_in_may_come_out_in_any_order_or_never() -> None:
     assert analyse(UnorderedQueue(), [*history, take(5, None, 50, None), take(6, None)]).status is Status.VALID
 
 
-def test_nothing_cannot_be_put_in() -> None:
+def test_none_cannot_be_enqueued() -> None:
     with pytest.raises(SpecificationError, match="enqueue needs a value other than nil"):
         analyse(UnorderedQueue(), [operation(0, "enqueue", None, None, (0, 1), Outcome.OK)])

@@ -1,4 +1,4 @@
-"""Specifications of somebody's own that fail, cannot be remembered, or change their mind: a sentence with the line, never a verdict."""
+"""A user's specification that raises, has unhashable states or is impure gives an error with its source line, never a verdict."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class Forgets(Own):
 
 
 class Unsaid(Own):
-    """A refusal is not made."""
+    """Returns the `Refusal` class instead of an instance."""
 
     kind = Refusal
 
@@ -108,7 +108,7 @@ class Remembers(Own):
 
 
 class Changes(Own):
-    """Its refusals cannot be put into words."""
+    """Returns a refusal whose template cannot be formatted."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         return Refusal("{} and {}", state)
@@ -154,7 +154,7 @@ class BadPure(Own):
 
 
 class OfOurs(Register):
-    """Inherits the rest, so that a monitor would apply if it said nothing of steps."""
+    """Overrides only `step` of a built-in model, which must disable the specialized checker."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         raise ZeroDivisionError
@@ -183,7 +183,7 @@ def line(function: Callable[..., object], offset: int = 1) -> str:
         (BadPure(), "BadPure.pure(write(1) -> None) failed: AttributeError: pure", BadPure.pure),
     ],
 )
-def test_what_fails_is_told_with_the_operation_the_state_and_the_line(
+def test_an_exception_is_reported_with_the_operation_state_and_line(
     specification: Specification, words: str, where: Callable[..., object]
 ) -> None:
     with pytest.raises(SpecificationError) as error:
@@ -203,7 +203,7 @@ def test_what_fails_is_told_with_the_operation_the_state_and_the_line(
         (BadReducer(), "BadReducer: its reducer gave a list ([None])"),
     ],
 )
-def test_what_cannot_be_remembered_is_told(specification: Specification, words: str) -> None:
+def test_an_unhashable_state_is_an_error(specification: Specification, words: str) -> None:
     with pytest.raises(SpecificationError) as error:
         Linearizable(specification).judge(HISTORY)
     assert words in str(error.value)
@@ -211,19 +211,19 @@ def test_what_cannot_be_remembered_is_told(specification: Specification, words: 
 
 
 @pytest.mark.parametrize(("specification", "words"), [(Random(), "Random.step gives two"), (Remembers(), "None and 1")])
-def test_who_changes_his_mind_is_told(specification: Specification, words: str) -> None:
+def test_an_impure_step_is_an_error(specification: Specification, words: str) -> None:
     with pytest.raises(SpecificationError, match=r"gives two answers to one question: .* it must be a pure function") as error:
         Linearizable(specification).judge(HISTORY)
     assert words.replace("None and 1", "1 and 2") in str(error.value)
     assert __file__ in str(error.value)
 
 
-def test_a_refusal_without_words_is_told() -> None:
+def test_a_malformed_refusal_is_an_error() -> None:
     with pytest.raises(SpecificationError, match="IndexError"):
         Linearizable(Changes()).judge(HISTORY)
 
 
-def test_what_is_right_stays_right() -> None:
+def test_the_guard_does_not_affect_a_correct_specification() -> None:
     assert Linearizable(Own()).judge(HISTORY).status is Status.VALID
     wrong = Linearizable(Own()).judge([*HISTORY, operation(9, "read", None, 2, (9, 10))])
     assert wrong.status is Status.INVALID
@@ -257,7 +257,7 @@ def nested(levels: int) -> Value:
         (float("nan"), "the argument of c1 write (operation 7, event 3) is nan, which equals nothing, not even itself"),
     ],
 )
-def test_what_is_no_value_is_told(specification: Specification, value: Value, words: str) -> None:
+def test_an_unusable_value_is_an_error(specification: Specification, value: Value, words: str) -> None:
     history = [operation(7, "write", value, None, (3, 4), process="c1"), operation(8, "read", None, value, (5, 6))]
     with pytest.raises(SpecificationError) as error:
         Linearizable(specification).judge(history)
@@ -266,8 +266,8 @@ def test_what_is_no_value_is_told(specification: Specification, value: Value, wo
 
 @pytest.mark.parametrize("levels", [100, 1_000, 10_000])
 @pytest.mark.parametrize("specification", [Register(), Own()])
-def test_deep_values_are_judged_or_refused_in_words(specification: Specification, levels: int) -> None:
-    """Two that are equal and not the same, so that somebody compares them."""
+def test_deeply_nested_values_give_a_verdict_or_a_clear_error(specification: Specification, levels: int) -> None:
+    """The values are equal but not identical, which forces a recursive comparison."""
     for result, status in ((nested(levels), Status.VALID), (nested(levels + 1), Status.INVALID)):
         history = [operation(0, "write", nested(levels), None, (0, 1)), operation(1, "read", None, result, (2, 3))]
         refused = []
@@ -287,7 +287,7 @@ def ring() -> None:
 
 
 class Interrupting(Own):
-    """Somebody's clock runs out in the middle of its third step, whatever it catches."""
+    """Is interrupted during its third step, and catches every `Exception`."""
 
     def __init__(self) -> None:
         self.asked = 0
@@ -302,7 +302,7 @@ class Interrupting(Own):
         return super().step(state, call)
 
 
-def test_an_interruption_gives_unknown_and_says_how_far_it_came() -> None:
+def test_an_interruption_gives_unknown_and_reports_progress() -> None:
     verdict = Linearizable(Interrupting()).judge(
         [operation(number, "write", number, None, (2 * number, 2 * number + 1)) for number in range(20)]
     )
@@ -311,7 +311,7 @@ def test_an_interruption_gives_unknown_and_says_how_far_it_came() -> None:
 
 
 class Patient(Own):
-    """Is interrupted only when the search is under way: in the state that the tenth write leaves."""
+    """Is interrupted in the middle of the search, after the tenth write."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         if state == 9 and call.argument == 10:
@@ -319,7 +319,7 @@ class Patient(Own):
         return super().step(state, call)
 
 
-def test_the_longest_prefix_and_the_operation_that_is_next_are_told() -> None:
+def test_progress_names_the_longest_prefix_and_the_next_operation() -> None:
     writes = [operation(number, "write", number, None, (2 * number, 2 * number + 1)) for number in range(20)]
     verdict = Linearizable(Patient()).judge(writes)
     assert verdict.status is Status.UNKNOWN
@@ -328,7 +328,7 @@ def test_the_longest_prefix_and_the_operation_that_is_next_are_told() -> None:
 
 
 class Late(Own):
-    """Has no time for an explanation: it is interrupted where a history that was refuted is looked at again."""
+    """Is interrupted while a refuted history is being explained."""
 
     def __init__(self) -> None:
         self.asked = 0
@@ -340,7 +340,7 @@ class Late(Own):
         return super().step(state, call)
 
 
-def test_what_was_refuted_before_the_bell_stays_refuted() -> None:
+def test_a_violation_found_before_an_interruption_stays_invalid() -> None:
     wrong = [operation(0, "write", 1, None, (0, 1)), operation(1, "read", None, 2, (2, 3), process="c9")]
     statuses: set[Status] = set()
     unexplained = 0
@@ -358,7 +358,7 @@ def test_what_was_refuted_before_the_bell_stays_refuted() -> None:
     assert unexplained > 0
 
 
-def test_a_budget_that_is_spent_tells_what_was_decided() -> None:
+def test_an_exhausted_budget_reports_the_decided_parts() -> None:
     writes = [operation(number, "write", number % 3, None, (number, 100 + number)) for number in range(12)]
     reads = [operation(50 + number, "read", None, 7, (number, 90 + number)) for number in range(2)]
     analysis = analyse(Own(), [*writes, *reads], 20)
@@ -367,14 +367,14 @@ def test_a_budget_that_is_spent_tells_what_was_decided() -> None:
 
 
 @pytest.mark.parametrize("judge", [Linearizable(Register()).judge, Isolation("serializable", "rw-register").judge, Stats().judge])
-def test_outcomes_are_no_texts(judge: Callable[[list[Operation]], object]) -> None:
-    """They are compared by identity, so a text would be neither `ok` nor `fail`."""
+def test_string_outcomes_are_rejected(judge: Callable[[list[Operation]], object]) -> None:
+    """Outcomes are compared by identity, so a string would be neither `ok` nor `fail`."""
     with pytest.raises(SpecificationError, match=r"such as Outcome.OK, and not 'fail': make them with History"):
         judge([msgspec.structs.replace(operation(0, "write", 1), outcome="fail")])
 
 
-def test_what_equals_nothing_is_no_evidence() -> None:
-    """Also within a list of others, where Python finds a NaN equal to itself only as long as it is the same object."""
+def test_nan_is_an_error_and_not_a_violation() -> None:
+    """This also applies inside a tuple, where Python treats a NaN as equal to itself only if it is the same object."""
     history = [operation(0, "write", (float("nan"),), None, (0, 1)), operation(1, "read", None, (float("nan"),), (2, 3))]
     with pytest.raises(SpecificationError, match="which equals nothing, not even itself"):
         Linearizable(Register()).judge(history)
