@@ -19,9 +19,9 @@ from msgspec.structs import replace
 
 from ...history import Operation
 from ...models.counter import Counter
-from ...models.fifo_checker import FifoQueue, PriorityQueue, Stack
 from ...models.independent import Independent, operations_by_key
 from ...models.kv import KeyValue
+from ...models.queues import FifoQueue, PriorityQueue, Stack
 from ...models.registers import CasRegister, MultiRegister, Register
 from ...models.sets import GrowSet, Set
 from ...models.unordered_queue import UnorderedQueue
