@@ -7,11 +7,15 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from ..history import Operation, Outcome
-from .specialized.result import Conflict, returned
+
+if TYPE_CHECKING:
+    # Importing `specialized` at run time would be circular, because its queue checker imports this module.
+    from .specialized.result import Conflict
 
 __all__ = ["first_wrong", "until"]
 
@@ -23,7 +27,7 @@ def until(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list
     for one in operations:
         if one.invoked >= end:
             continue
-        if returned(one) < end or (inclusive and returned(one) == end):
+        if one.completed is not None and (one.completed < end or (inclusive and one.completed == end)):
             known.append(one)
         else:
             known.append(msgspec.structs.replace(one, outcome=Outcome.INFO, result=None, error=None, completed=None, completed_at=None))
