@@ -360,7 +360,7 @@ def _groups(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value
             reads.setdefault(operation.result, []).append(operation)
         elif operation.function == "write" and (operation.ok or operation.pending):
             if operation.argument in writes or operation.argument == initial:
-                raise ValueError(f"{operation.describe()}: this value is written twice, so it does not say who wrote it")
+                raise ValueError(f"{operation.describe()}: this value is written twice, so a read of it does not identify its write")
             writes[operation.argument] = operation
     return writes, reads
 

@@ -386,7 +386,7 @@ def typed(event: Event) -> Event:
     if type(process) is int:
         event = msgspec.structs.replace(event, process=str(process))
     elif not isinstance(process, str):
-        raise HistoryError(f"the process of event {event.index} is {render(process)}: it is a text, such as 'c1', or a number")
+        raise HistoryError(f"the process of event {event.index} is {render(process)}: it must be a string, such as 'c1', or an integer")
     if isinstance(event, Complete):
         try:
             return msgspec.structs.replace(event, outcome=Outcome(event.outcome))

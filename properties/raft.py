@@ -373,7 +373,7 @@ class _StateMachineSafety(_Monitor):
         log = f"another log up to there: {there}" if there else f"nothing there: its log ends at {len(host.chains)}"
         lines = (
             f"{event.host} had applied index {index} by {_at(applied)}; its log up to there: {chain}",
-            f"{event.host} told of its log at {_at(event)}, with {log}",
+            f"{event.host} reported its log at {_at(event)}, with {log}",
         )
         reason = f"{event.host} removed the entry at index {index} from its log, or one before it, after it had applied it"
         return self.violated("applied-removed", reason, lines, applied, event)
@@ -403,7 +403,7 @@ class PersistentState(msgspec.Struct, frozen=True):
 
 class _PersistentState(_Monitor):
     name = PersistentState.name
-    promise = "no host came back without what it had told of its term, its vote and its log"
+    promise = "no host lost its reported term, vote or log in a restart"
     kinds = (Incident, Observe)
     observations = ("term", "vote", "log", "snapshot")
 

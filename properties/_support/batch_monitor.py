@@ -104,5 +104,5 @@ def advised(prop: Judging, error: SpecificationError) -> SpecificationError:
         known = ", ".join(f'"{function}"' for function in error.functions)
         leave_out = f"let the property judge only those, {type(prop).__name__}(..., functions=frozenset({{{known}}}))"
         return SpecificationError(f"{error}: {leave_out}, or give it another specification")
-    advice = "this is made of all that `@operation(...)` draws, so draw what is not part of it in the method, with `client.random`"
+    advice = "the argument consists of all values that `@operation(...)` draws, so draw any others inside the method, with `client.random`"
     return SpecificationError(f"{error}: {advice}")

@@ -55,7 +55,7 @@ class Meanwhile:
         for host, event in self._last_observation.items():
             if event.index > since:
                 told = ", ".join(f"{name} {_text(value)}" for name, value in event.values.items())
-                lines.append(f"{host} said last, at {event.time:.3f} s: {told}")
+                lines.append(f"{host} last reported, at {event.time:.3f} s: {told}")
         rest = len(lines) - 2 * SHOWN
         return (*lines[: 2 * SHOWN], *([f"and {rest} more lines of this kind"] if rest > 0 else []))
 

@@ -75,7 +75,7 @@ class _DurabilityMonitor:
         if self._calm is None:
             return Verdict(name, Status.UNKNOWN, NEVER_CALM)
         if self._seen is None:
-            return Verdict(name, Status.UNKNOWN, "nobody looked at what survived after the run became calm")
+            return Verdict(name, Status.UNKNOWN, "no final read succeeded after faults ended, so the surviving items are unknown")
         audit, survivors = self._seen
         due = {item: by for item, by in self._promised.items() if by.completed is not None and by.completed < audit.invoked}
         lost = {item: by for item, by in due.items() if item not in survivors}
@@ -156,7 +156,7 @@ class _TerminalMonitor:
             evidence = Evidence("in-flight", tuple(lines), tuple(one.operation for one in waiting), events)
             return Verdict(name, Status.INVALID, f"{len(waiting)} operations are still in flight at the end", evidence)
         if self._pending is not None and self._last is None:
-            return Verdict(name, Status.UNKNOWN, "nobody looked at what is pending after the run became calm")
+            return Verdict(name, Status.UNKNOWN, "no operation reported the pending items after faults ended")
         if self._last is not None and self._last[1]:
             operation, items = self._last
             line = f"{operation.process} {operation.function} at {operation.invoked_at:.3f} s shows as pending: {listed(items)}"
@@ -251,7 +251,7 @@ class _ProgressMonitor:
             what = "nothing" if functions is None else f"no {' or '.join(sorted(functions))}"
             return Verdict(self._property.name, Status.VALID, f"{what} was invoked after the calm")
         which = "" if functions is None else f" ({', '.join(sorted(functions))})"
-        refused = f", but for {self._refused} that failed, as they may" if self._refused else ""
+        refused = f", except {self._refused} that failed, which may_fail allows" if self._refused else ""
         reason = f"all {self._count} operations{which} invoked after the calm succeeded{refused}"
         return Verdict(self._property.name, Status.VALID, reason)
 

@@ -79,7 +79,7 @@ class _CrashMonitor:
 
     def finish(self) -> Verdict:
         allowed = ", ".join(f"{kind} ({count} time{'' if count == 1 else 's'})" for kind, count in self._allowed.items())
-        besides = f", but for crashes that are allowed: {allowed}" if allowed else ""
+        besides = f", except for allowed crashes: {allowed}" if allowed else ""
         return Verdict(self._property.name, Status.VALID, f"no host's program crashed{besides}")
 
 
@@ -105,7 +105,7 @@ class NoDuplicates:
 
     def __post_init__(self) -> None:
         if (self.select is None) == (self.observed is None):
-            raise ValueError("NoDuplicates looks either at operations or at what hosts observe: name one of them")
+            raise ValueError("NoDuplicates needs exactly one of select= (for operations) and observed= (for host observations)")
 
     @property
     def name(self) -> str:
@@ -155,7 +155,7 @@ class _DuplicateMonitor:
         lines = [f"in {source}, at {event.time:.3f} s:"]
         for item in twice[:SHOWN]:
             places = [str(place) for place, other in enumerate(items, 1) if other == item]
-            lines.append(f"    {render(item)} stands at places {', '.join(places[:-1])} and {places[-1]} of {len(items)}")
+            lines.append(f"    {render(item)} is at positions {', '.join(places[:-1])} and {places[-1]} of {len(items)}")
         operations = () if operation is None else (operation.id,)
         hosts = (event.host,) if isinstance(event, Observe) else ()
         where = source if operation is None else _name_operation(operation)
@@ -182,7 +182,7 @@ class _ObservedDuplicates(_DuplicateMonitor):
             return None
         items = event.values[key]
         if not isinstance(items, tuple):
-            raise HistoryError(f"{event.host} observed {key}={render(items)}, whose items cannot be compared: no tuple")
+            raise HistoryError(f"{event.host} observed {key}={render(items)}, but NoDuplicates needs a tuple of items")
         return self._check_distinct(items, f"what {event.host} observed as {key}", event)
 
 
@@ -261,9 +261,9 @@ class _ConvergenceMonitor:
             few = "1 live host" if live else "no live hosts"
             reason = f"{len(live)} live hosts agree on {key}" if len(live) > 1 else f"nothing to compare: {few}"
             if len(live) > 1 and not any(live.values()):
-                reason = f"nothing to compare: {', '.join(live)} have not said {key} since they were restarted"
+                reason = f"nothing to compare: {', '.join(live)} have not reported {key} since they were restarted"
             silent = self._silent_peers(live)
-            never = f"; {', '.join(silent)} never said it" if silent else ""
+            never = f"; {', '.join(silent)} never reported it" if silent else ""
             return Verdict(name, Status.VALID, f"{reason}{never}")
         counts = Counter(values.values())
         # A tie goes to the value of the host that reported first.
@@ -274,7 +274,7 @@ class _ConvergenceMonitor:
             if last is None:
                 lines.append(f"{host}: nothing since it was restarted")
             else:
-                lines.append(f"{host}: {render(last.values[key])}, said at {last.time:.3f} s")
+                lines.append(f"{host}: {render(last.values[key])}, observed at {last.time:.3f} s")
         events = tuple(last.index for last in live.values() if last is not None)
         evidence = Evidence("diverged", tuple(lines), events=events, hosts=minority)
         parties: dict[Value, list[str]] = {}

@@ -15,7 +15,7 @@ Selector: TypeAlias = "Callable[[Operation], Iterable[Value] | None]"
 SHOWN = 8
 """The number of items, hosts or operations that a message lists before it ends with `and N more`."""
 
-NEVER_CALM = "the run never became calm, so nothing can be said about what follows"
+NEVER_CALM = "the run ended before its recovery phase, so this was not checked"
 
 
 def excused(fault: Value) -> str:
@@ -56,7 +56,7 @@ def results_of(function: str) -> Selector:
             return None
         if not isinstance(operation.result, tuple | frozenset):
             instead = f"return a tuple, or give the property a function from an Operation to its items in place of {function!r}"
-            raise HistoryError(f"{operation.describe()}: a property looks at the items of this result, which is no tuple: {instead}")
+            raise HistoryError(f"{operation.describe()}: a property needs the items of this result, but it is not a tuple: {instead}")
         return operation.result
 
     return select

@@ -331,7 +331,7 @@ class Linearizable:
         if isinstance(given, type):
             raise SpecificationError(f"Linearizable({given.__name__}): it needs a specification, not its class: {given.__name__}()")
         if not callable(getattr(given, "step", None)):
-            raise SpecificationError(f"Linearizable({render(given)}): it needs a specification, such as Register(), which this is not")
+            raise SpecificationError(f"Linearizable({render(given)}): it needs a specification with a `step` method, such as Register()")
 
     @property
     def name(self) -> str:

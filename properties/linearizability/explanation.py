@@ -73,7 +73,7 @@ def explain(
     if hidden:
         lines.insert(0, f"(an order of {hidden} earlier operations, then)")
     if len(others) > SHOWN:
-        lines.append(f"(and {len(others) - SHOWN} more that could come next, none of which leads on)")
+        lines.append(f"(and {len(others) - SHOWN} more that could come next, none of which helps)")
     counted = isinstance(specification, Counter) and specification != given  # its initial value sums up operations that are not shown
     informative = note.startswith(NEVER_WRITTEN) or note.endswith(INVOKED_LATER) or counted
     if note and (others or not why.endswith(TOO_LATE) or informative):

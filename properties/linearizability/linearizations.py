@@ -133,7 +133,7 @@ def _build_part(specification: Specification, name: Hashable, members: Sequence[
         order = _valid_order(specification, members, allowance)
         if order is not None:
             return Part(name, tuple(members), Status.VALID, (Order(specification, tuple(order)),))
-        how = f"decided {method(specification)}, which gives no order, and a search has not found one in its time"
+        how = f"decided {method(specification)}, which gives no order, and a search found none within its budget"
         return Part(name, tuple(members), Status.VALID, note=how)
     if monitored.deepest is not None:
         return Part(name, tuple(members), Status.INVALID, _partial_orders(specification, monitored.deepest, allowance.expired))
@@ -155,9 +155,9 @@ def _search_part(
         status, note = Status.INVALID, ""
     else:
         deepest = search.deepest()
-        status, note = Status.UNKNOWN, "not decided: this is how far the search came in its time"
+        status, note = Status.UNKNOWN, "not decided: this is the longest order found within the budget"
         if refuted:
-            status, note = Status.INVALID, f"decided {method(specification)}: this is how far a search came in its time"
+            status, note = Status.INVALID, f"decided {method(specification)}: this is the longest order found within the budget"
     orders = _partial_orders(specification, deepest, allowance.expired) if deepest is not None else ()
     return Part(name, tuple(members), status, orders, note)
 

@@ -79,5 +79,5 @@ def advice_on(specification: Specification) -> str:
     if getattr(kind, "pure", None) is Specification.pure:
         hints.append("`pure` (for reads)")
     if getattr(kind, "may_enable", None) is Specification.may_enable:
-        hints.append("`may_enable` (where the order of writes shows)")
+        hints.append("`may_enable` (if reads reveal the order of writes)")
     return f"; it may help to give {kind.__name__} a method {', '.join(hints)}" if hints else ""

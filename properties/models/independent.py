@@ -109,8 +109,8 @@ def keyed(operations: Sequence[Operation], asking: AbstractSet[str], initial: St
             subject = f"operation {one.id} of process {one.process}, {one.called()}, {problem}"
             if one is first:
                 raise SpecificationError(f"{subject}: it must return (key, answer)").about(one)
-            others = f"operation {first.id}, {first.called()}, is about one of many objects"
-            raise SpecificationError(f"{subject}, and {others}: all must say which, (key, value)").about(one)
+            others = f"operation {first.id}, {first.called()}, has one"
+            raise SpecificationError(f"{subject}, and {others}: every argument must be a (key, value) pair").about(one)
     return True
 
 
@@ -172,8 +172,8 @@ def _cas_is_keyed(operations: Sequence[Operation], initial: State) -> bool:
     by_key = all(key is not None and (old == initial or (key, old) in each) for key, (old, _new) in pairs)
     if pairs and in_one and by_key:
         subject = f"operation {replaced[0].id} of process {replaced[0].process}, {replaced[0].called()}"
-        why = "may be of one register that holds pairs, or of one of many, (key, (expected, new)), and no read says which"
-        raise SpecificationError(f"{subject}, {why}: call the keys something that no value is").about(replaced[0])
+        why = "may be of one register that holds pairs, or of one of many, (key, (expected, new)), and no read decides which"
+        raise SpecificationError(f"{subject}, {why}: use keys that differ from every value").about(replaced[0])
     return by_key if in_one != by_key else not plain
 
 

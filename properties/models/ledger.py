@@ -273,7 +273,7 @@ def _append_entry(log: _Log, kind: str, request: Value, digest: Value, call: Cal
     if log[position].digest != digest:
         if not call.known:
             return log
-        return Refusal("request {} stands for another document, {}", request, log[position].digest)
+        return Refusal("request {} belongs to another document, {}", request, log[position].digest)
     return _confirm_index(log, position, call.result) if call.known else log
 
 
@@ -281,7 +281,7 @@ def _confirm_index(log: _Log, position: int, index: Value) -> State | Refusal:
     """Check that the entry at `position` has this index, and fill the index in if it was unknown."""
     entry = log[position]
     if entry.index is not None:
-        return log if entry.index == index else Refusal("{} stands at index {}, not {}", entry.request, entry.index, index)
+        return log if entry.index == index else Refusal("{} is at index {}, not {}", entry.request, entry.index, index)
     return _check_index_fits(log, position, entry.request, index) or log.with_index(position, index)  # type: ignore[arg-type]  # as above
 
 

@@ -214,7 +214,7 @@ def _client(specification: Specification, call: Call) -> Value:
         raise UnknownFunctionError(specification.name, call.function, "acquire", "release")
     client = _field(call.argument, "client")
     if client is None:
-        raise SpecificationError(f"{specification.name}: the argument of {call.function} is the client, for nothing else says who it is")
+        raise SpecificationError(f"{specification.name}: the argument of {call.function} must name the client")
     return client
 
 
@@ -232,10 +232,10 @@ def _field(value: Value, name: str) -> Value:
 
 def _validate_limit(specification: Specification, limit: int | None) -> None:
     if limit is not None and limit < 1:
-        raise SpecificationError(f"{specification.name}: a lock that nobody may acquire, with a limit of {limit}, is none")
+        raise SpecificationError(f"{specification.name}: the limit must be at least 1, not {limit}")
 
 
 def _refuse_release(holder: Value, client: Value) -> Refusal:
     if holder is NOBODY:
         return Refusal("the lock is free, so there is nothing to release")
-    return Refusal("{} holds the lock, so it is not for {} to release", holder, client)
+    return Refusal("{} holds the lock, so {} cannot release it", holder, client)

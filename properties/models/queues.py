@@ -45,7 +45,7 @@ class Container(Specification):
         if call.function in self.puts:
             if call.argument is None:
                 raise SpecificationError(
-                    f"{self.name}: {call.function} needs a value other than nil, which is what {self.takes[0]} of nothing returns"
+                    f"{self.name}: {call.function} needs a value other than nil, because {self.takes[0]} returns nil when it is empty"
                 )
             return self.put(state, call.argument)
         if call.function not in self.takes:

@@ -49,7 +49,7 @@ class UnorderedQueue(Specification):
         if call.function in self.puts:
             if call.argument is None:
                 raise SpecificationError(
-                    f"{self.name}: {call.function} needs a value other than nil, which is what {self.takes[0]} of nothing returns"
+                    f"{self.name}: {call.function} needs a value other than nil, because {self.takes[0]} returns nil when it is empty"
                 )
             return frozenset(_adjust_count(bag, call.argument, 1) for bag in state)
         if call.function not in self.takes:

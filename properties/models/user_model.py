@@ -53,7 +53,7 @@ def with_outcomes(operations: Iterable[Operation]) -> list[Operation]:
     """
     given = [*operations]
     if given and type(given[0].outcome) is not Outcome:
-        detail = f"not {render(given[0].outcome)}: make them with History([Invoke(...), Complete(...), ...]), which takes texts"
+        detail = f"not {render(given[0].outcome)}: make them with History([Invoke(...), Complete(...), ...]), which accepts strings"
         raise SpecificationError(f"the outcome of an operation is an Outcome, such as Outcome.OK, and {detail}")
     return given
 
@@ -64,14 +64,14 @@ def misfit(operations: Sequence[Operation]) -> SpecificationError | None:
         for what, value in (("argument", operation.argument), ("result", operation.result)):
             where = f"the {what} of {operation.process} {operation.function} (operation {operation.id}, event {operation.invoked})"
             if _too_deep(value):
-                return SpecificationError(f"{where} has more than {DEEPEST} brackets within brackets")
+                return SpecificationError(f"{where} has more than {DEEPEST} levels of nesting")
             try:
                 hash(value)
             except TypeError:
                 kind = type(value).__name__
-                return SpecificationError(f"{where} is {render(value)}, and a {kind} cannot be remembered: make it a tuple of values")
+                return SpecificationError(f"{where} is {render(value)}, and a {kind} is not hashable: make it a tuple of values")
             if _unequal(value):  # NaN, or a tuple that contains NaN
-                return SpecificationError(f"{where} is {render(value)}, which equals nothing, not even itself: record it as a text")
+                return SpecificationError(f"{where} is {render(value)}, which equals nothing, not even itself: record it as a string")
     return None
 
 
@@ -145,7 +145,7 @@ class Guarded(Specification):
             same = isinstance(again, Refusal) if isinstance(following, Refusal) else again == following
             if not same:
                 raise SpecificationError(
-                    f"{self.name}.step gives two answers to one question: {_format_result(following)} and {_format_result(again)}, "
+                    f"{self.name}.step gave different results for the same input: {_format_result(following)} and {_format_result(again)}, "
                     f"{self._describe_step(state, call)}{self._step_location()}; "
                     "it must be a pure function, which changes nothing, and its states must compare by value"
                 )

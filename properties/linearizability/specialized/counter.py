@@ -99,7 +99,7 @@ def _check_bounds(specification: Counter, additions: Sequence[Addition], reads: 
                 one for one in additions if returned(one[1]) < read.invoked or (one[0] * sign > 0 and one[1].invoked < returned(read))
             ]
             bound, word = (high, "most") if sign > 0 else (low, "least")
-            why = f"what was added by then makes {render(bound)} at {word}"
+            why = f"the additions by then total {render(bound)} at {word}"
             return _fold_conflict(specification, bound, counted, read, why), False
         exact = exact and low == high
     return None, exact
@@ -192,7 +192,7 @@ class _EqualSteps:
         read = next(read for read in self.reads if returned(read) == end)
         counted = [(self.step, one) for one in self.additions if one.invoked < end]
         total = self.specification.initial_value + self.step * len(counted)
-        return _fold_conflict(self.specification, total, counted, read, "more had not been added by then")
+        return _fold_conflict(self.specification, total, counted, read, "too few additions had begun by then")
 
     def _missed_deadline(self, place: int, ends: Sequence[int], begins: Sequence[int], tops: Sequence[int]) -> Conflict:
         """Build the conflict for an addition that returned before the call of a read that does not count it.
@@ -211,4 +211,4 @@ class _EqualSteps:
             assert isinstance(earlier.result, int)
             total = earlier.result
         total += self.step * len(counted)
-        return _fold_conflict(self.specification, total, counted, read, f"what was added before makes {render(total)}", earlier)
+        return _fold_conflict(self.specification, total, counted, read, f"the earlier additions total {render(total)}", earlier)

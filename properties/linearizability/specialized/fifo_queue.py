@@ -112,7 +112,7 @@ def _check_deadlines(intervals: Lifetimes, *, ignore_pending: bool = False) -> C
         a = intervals.put(count + place).argument
         why = OVERTAKEN.format(*map(render, (a, b.argument, b.argument, a)))
         if number:
-            why += f"; {number + 1} values are in this place, and {number} pending dequeue{'s' if number > 1 else ''} began in time"
+            why += f"; {number + 1} values were overtaken, and {number} pending dequeue{'s' if number > 1 else ''} began in time"
         takers = [intervals.pending[at] for _called, at in calls[:number]]
         return Conflict((*stay, *map(intervals.put, others), *(intervals.takes[at] for at in others), *takers), why)
     return None

@@ -65,7 +65,7 @@ def _check(intervals: Lifetimes, sweeps: Any) -> Conflict | None:
     smallest = _minimize(intervals, places)
     members = [intervals.put(place) for place in smallest] + [intervals.takes[place] for place in smallest if place < len(intervals.takes)]
     values = ", ".join(render(intervals.put(place).argument) for place in smallest[:4]) + (", ..." if len(smallest) > 4 else "")
-    return Conflict(tuple(members), f"no order of pushes lets {values} be popped when they were, the last one in first")
+    return Conflict(tuple(members), f"no order of pushes lets {values} be popped at those times in last-in, first-out order")
 
 
 def _find_stuck_values(intervals: Lifetimes, places: Sequence[int]) -> list[int]:

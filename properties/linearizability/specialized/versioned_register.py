@@ -106,7 +106,7 @@ class _Versions:
         """Return a conflict for a version that no change can have created, `NONE` if all are explained, or None if undecided."""
         last = max(self.returned, default=0)
         if last - len(self.made) > len(self.pending):
-            return Conflict((self.returned[last],), f"there were not so many changes as to make version {last}")
+            return Conflict((self.returned[last],), f"there were too few changes to reach version {last}")
         missing = self._missing(last)
         if not missing or not without_maker(missing, self.pending, generous=False):
             return NONE
@@ -117,7 +117,7 @@ class _Versions:
         value = f", which is {render(one.value)}" if one.value is not UNKNOWN else ""
         held = None if one.before is UNKNOWN else one.before
         later = next(seen for seen in self.returned.values() if seen.completed == one.until)
-        return Conflict((later,), f"nobody can have made version {one.version}{value}", VersionedRegister((one.version - 1, held)))
+        return Conflict((later,), f"no operation can have created version {one.version}{value}", VersionedRegister((one.version - 1, held)))
 
     def _missing(self, last: int) -> list[Missing]:
         """Return the versions up to `last` that no completed change created, in order."""

@@ -110,7 +110,7 @@ def test_no_duplicates_in_one_answer() -> None:
     assert verdict.status is Status.VALID
     assert verdict.reason == "5 items, no duplicate in any one answer", "both answers show a"
     story.call("audit", None, ("a", "b", "a", "c"))
-    places = "'a' stands at places 1 and 3 of 4"
+    places = "'a' is at positions 1 and 3 of 4"
     fails(story.verdict(NoDuplicates("audit")), "duplicate", "'a' appears more than once in p2's audit", places)
     assert story.verdict(NoDuplicates("other")).status is Status.VALID
 
@@ -156,7 +156,7 @@ def test_no_duplicates_in_what_hosts_observe() -> None:
 def test_no_duplicates_rejects_unusable_input() -> None:
     story = Story()
     story.call("audit", None, 3)
-    with pytest.raises(HistoryError, match="no tuple"):
+    with pytest.raises(HistoryError, match="needs a tuple"):
         story.verdict(NoDuplicates("audit"))
     with pytest.raises(ValueError, match="either"):
         NoDuplicates()
@@ -208,7 +208,7 @@ def test_hosts_silent_since_a_restart_are_not_reported_as_agreeing() -> None:
     story.happens("calm")
     verdict = story.verdict(Converges("state_hash"))
     assert verdict.status is Status.VALID
-    assert verdict.reason == "nothing to compare: n1, n2 have not said state_hash since they were restarted"
+    assert verdict.reason == "nothing to compare: n1, n2 have not reported state_hash since they were restarted"
 
 
 def test_a_host_that_never_reported_is_not_counted_as_agreeing() -> None:
@@ -219,7 +219,7 @@ def test_a_host_that_never_reported_is_not_counted_as_agreeing() -> None:
     story.observes("log", leaves=3)
     story.observes("n1", state_hash="a")
     story.observes("n2", state_hash="a")
-    assert story.verdict(Converges("state_hash")).reason == "2 live hosts agree on state_hash; n3 never said it"
+    assert story.verdict(Converges("state_hash")).reason == "2 live hosts agree on state_hash; n3 never reported it"
     story.observes("n3", state_hash="a")
     assert story.verdict(Converges("state_hash")).reason == "3 live hosts agree on state_hash", "a host of another kind does not count"
 
@@ -372,7 +372,7 @@ def test_progress_evidence_lists_outages_and_reports() -> None:
         "c1 audit(), from 0.900 s to 1.300 s, after faults had ended",
         "n1 lost power at 0.600 s, and was back at 1.000 s",
         "n2 crashed with ValueError at 1.100 s, and was still down",
-        "n3 said last, at 1.200 s: phase recovery, refused another process has the files",
+        "n3 last reported, at 1.200 s: phase recovery, refused another process has the files",
     )
     assert verdict.evidence.hosts == ("n1", "n2")
 

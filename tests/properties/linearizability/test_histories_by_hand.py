@@ -71,7 +71,7 @@ def test_a_process_may_be_a_number() -> None:
 
 @pytest.mark.parametrize("process", [None, 1.5, True, ("c", 1)])
 def test_a_process_that_is_neither_text_nor_number_is_refused(process: object) -> None:
-    with pytest.raises(HistoryError, match=r"the process of event 0 is .*: it is a text, such as 'c1', or a number"):
+    with pytest.raises(HistoryError, match=r"the process of event 0 is .*: it must be a string, such as 'c1', or an integer"):
         history(process=process)
 
 

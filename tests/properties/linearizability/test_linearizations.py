@@ -161,7 +161,7 @@ def test_a_note_reports_an_order_that_was_not_found_in_time() -> None:
     assert analyse(Stack(), history).status is Status.VALID
     (part,) = orders_of(Stack(), history, expired=lambda: True)
     assert (part.status, part.orders) == (Status.VALID, ())
-    assert part.note == "decided by taking away outermost values, which gives no order, and a search has not found one in its time"
+    assert part.note == "decided by taking away outermost values, which gives no order, and a search found none within its budget"
 
 
 def test_a_history_that_is_not_decided_shows_how_far_the_search_came() -> None:

@@ -242,9 +242,9 @@ REFUSED: list[tuple[Specification, list[tuple[str, Value, Value]], str]] = [
     (GrowSet(), [("add", 1, 1), ("read", None, ())], "1 is in the set, and the read does not show it"),
     (GrowSet(), [("read", None, (1,))], "1 is not in the set, and the read shows it"),
     (GrowSet(), [("add", 1, None), ("read", None, (1, 1))], "the read shows 1 twice"),
-    (Counter(), [("inc", None, None), ("add", 3, None), ("dec", None, None), ("read", None, 4)], "the counter stands at 3, not 4"),
+    (Counter(), [("inc", None, None), ("add", 3, None), ("dec", None, None), ("read", None, 4)], "the counter holds 3, not 4"),
     (OwnedMutex(), [("acquire", "a", None), ("acquire", "a", None)], "'a' holds the lock"),
-    (OwnedMutex(), [("acquire", "a", None), ("release", "b", None)], "'a' holds the lock, so it is not for 'b' to release"),
+    (OwnedMutex(), [("acquire", "a", None), ("release", "b", None)], "'a' holds the lock, so 'b' cannot release it"),
     (OwnedMutex(), [("release", "b", None)], "the lock is free, so there is nothing to release"),
     (
         ReentrantMutex(),
@@ -271,7 +271,7 @@ REFUSED: list[tuple[Specification, list[tuple[str, Value, Value]], str]] = [
     (
         FencedMutex(),
         [("acquire", (("client", "a"),), (("client", "a"), ("fence", 7))), ("release", "b", None)],
-        "'a' holds the lock, so it is not for 'b' to release",
+        "'a' holds the lock, so 'b' cannot release it",
     ),
 ]
 
@@ -284,14 +284,14 @@ def test_refusals_have_readable_reasons(specification: Specification, calls: lis
 
 WRONG: list[tuple[Specification, str, Value, Value, str]] = [
     (FifoQueue(), "push", 1, None, "FifoQueue has no operation 'push'; it has enqueue and dequeue"),
-    (FifoQueue(), "enqueue", None, None, "enqueue needs a value other than nil, which is what dequeue of nothing returns"),
+    (FifoQueue(), "enqueue", None, None, "enqueue needs a value other than nil, because dequeue returns nil when it is empty"),
     (Stack(), "drain", None, None, "Stack has no operation 'drain'; it has push and pop"),
     (Set(), "contains", 1, 7, "contains returns true or false, not 7"),
     (GrowSet(), "read", None, 3, "read returns all elements of the set, not 3"),
     (Counter(), "add", None, None, "the argument of add is a number, not None"),
     (Counter(), "inc", True, None, "the argument of inc is a number, not True"),
     (Counter(), "read", None, ((5, 0),), "read returns a number, not ((5, 0),)"),
-    (OwnedMutex(), "acquire", None, None, "the argument of acquire is the client, for nothing else says who it is"),
+    (OwnedMutex(), "acquire", None, None, "the argument of acquire must name the client"),
     (VersionedRegister(), "cas", 1, None, "the argument of cas is (expected, new), not 1"),
     (VersionedRegister(), "read", None, 5, "read returns (version, value), not 5"),
     (FencedMutex(), "lock", "a", None, "FencedMutex has no operation 'lock'; it has acquire and release"),

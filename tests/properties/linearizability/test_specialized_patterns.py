@@ -38,7 +38,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "queue: more lost than crashed clients took": (
         FifoQueue(),
         [put(1, 0, 1), put(2, 2, 3), put(3, 4, 5), take(None, 6, None), take(3, 7, 8)],
-        "2 was in the queue before 3 was put in, and 3 was out before anybody took 2; 2 values are in this place, and 1 pending",
+        "2 was in the queue before 3 was put in, and 3 was out before anybody took 2; 2 values were overtaken, and 1 pending",
     ),
     "queue: a crashed client that came too late": (
         FifoQueue(),
@@ -54,12 +54,12 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "stack: crossed": (
         Stack(),
         [push(1, 0, 1), push(2, 2, 3), pop(1, 4, 5), pop(2, 6, 7)],
-        "no order of pushes lets 1, 2 be popped when they were, the last one in first",
+        "no order of pushes lets 1, 2 be popped at those times in last-in, first-out order",
     ),
     "stack: buried": (
         Stack(),
         [push(1, 0, 1), push(2, 2, 3), pop(1, 4, 5)],
-        "no order of pushes lets 1, 2 be popped when they were, the last one in first",
+        "no order of pushes lets 1, 2 be popped at those times in last-in, first-out order",
     ),
     "stack: held by several": (
         Stack(),
@@ -135,12 +135,12 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
         "a read shows 2 and not 1, which was there first",
     ),
     "growing set: twice": (GrowSet(), [("add", 1, None, 0, 1), read((1, 1), 2, 3)], "no set has 1 in it twice"),
-    "counter: too much": (Counter(), [("inc", None, None, 0, 1), read(2, 2, 3)], "what was added by then makes 1 at most"),
-    "counter: too little": (Counter(), [("inc", None, None, 0, 1), read(0, 2, 3)], "what was added by then makes 1 at least"),
+    "counter: too much": (Counter(), [("inc", None, None, 0, 1), read(2, 2, 3)], "the additions by then total 1 at most"),
+    "counter: too little": (Counter(), [("inc", None, None, 0, 1), read(0, 2, 3)], "the additions by then total 1 at least"),
     "counter: too little of different steps": (
         Counter(),
         [("add", 5, None, 0, 1), ("add", -2, None, 2, None), read(2, 3, 4)],
-        "what was added by then makes 3 at least",
+        "the additions by then total 3 at least",
     ),
     "counter: backwards": (
         Counter(),
@@ -151,7 +151,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "counter: a deadline between two reads": (
         Counter(),
         [("inc", None, None, 0, 20), read(1, 1, 2), ("inc", None, None, 3, 4), read(1, 5, 6)],
-        "what was added before makes 2",
+        "the earlier additions total 2",
     ),
     "counter: a deadline that only schedules show": (
         Counter(),
@@ -159,7 +159,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
             *(("inc", None, None, 0, 40), read(1, 1, 2), ("inc", None, None, 3, 4), read(2, 5, 6)),
             *(("inc", None, None, 7, 8), read(2, 9, 10)),
         ],
-        "what was added before makes 3",
+        "the earlier additions total 3",
     ),
     "register: two at once": (
         Register(),

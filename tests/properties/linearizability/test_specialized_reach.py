@@ -228,7 +228,7 @@ def test_thousands_of_increments_are_folded_into_a_small_conflict() -> None:
     verdict = Linearizable(Counter()).judge(history)
     assert verdict.evidence is not None
     assert len(verdict.evidence.operations) <= 7
-    assert "the counter stands at 5000, not 4990" in "\n".join(verdict.evidence.lines)
+    assert "the counter holds 5000, not 4990" in "\n".join(verdict.evidence.lines)
 
 
 def test_many_crashed_clients_do_not_make_a_violation_expensive() -> None:

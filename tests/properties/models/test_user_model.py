@@ -212,7 +212,7 @@ def test_an_unhashable_state_is_an_error(specification: Specification, words: st
 
 @pytest.mark.parametrize(("specification", "words"), [(Random(), "Random.step gives two"), (Remembers(), "None and 1")])
 def test_an_impure_step_is_an_error(specification: Specification, words: str) -> None:
-    with pytest.raises(SpecificationError, match=r"gives two answers to one question: .* it must be a pure function") as error:
+    with pytest.raises(SpecificationError, match=r"gave different results for the same input: .* it must be a pure function") as error:
         Linearizable(specification).judge(HISTORY)
     assert words.replace("None and 1", "1 and 2") in str(error.value)
     assert __file__ in str(error.value)
@@ -252,8 +252,8 @@ def nested(levels: int) -> Value:
 @pytest.mark.parametrize(
     ("value", "words"),
     [
-        ([1], "the argument of c1 write (operation 7, event 3) is [1], and a list cannot be remembered: make it a tuple"),
-        ((1, {2: 3}), "and a tuple cannot be remembered"),
+        ([1], "the argument of c1 write (operation 7, event 3) is [1], and a list is not hashable: make it a tuple"),
+        ((1, {2: 3}), "and a tuple is not hashable"),
         (float("nan"), "the argument of c1 write (operation 7, event 3) is nan, which equals nothing, not even itself"),
     ],
 )
@@ -277,7 +277,7 @@ def test_deeply_nested_values_give_a_verdict_or_a_clear_error(specification: Spe
             refused.append(str(error))
         if refused:
             assert levels > 200
-            assert "has more than 200 brackets within brackets" in refused[0]
+            assert "has more than 200 levels of nesting" in refused[0]
         else:
             assert found is status
 
