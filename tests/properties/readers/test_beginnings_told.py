@@ -105,8 +105,8 @@ def test_what_a_counter_began_with_is_not_what_a_part_of_it_did(tmp_path: Path) 
     path.write_text("\n".join([text[-1], *text[:-1]]))
     evidence = check(path, "counter").evidence
     assert evidence is not None
-    assert evidence.lines[-2].endswith("cannot be placed: the counter stands at 1, not 0")
+    assert evidence.lines[-2].endswith("cannot be placed: the counter holds 1, not 0")
     path.write_text(edn([(1, "read", "nil", "1")]))
     evidence = check(path, "counter").evidence
     assert evidence is not None
-    assert evidence.lines[0].endswith("the counter stands at 0, not 1, as at the beginning")
+    assert evidence.lines[0].endswith("the counter holds 0, not 1, as at the beginning")

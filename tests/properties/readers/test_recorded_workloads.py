@@ -314,7 +314,7 @@ def test_parameters_of_specifications_are_checked(tmp_path: Path) -> None:
     assert check(path, "register", options={"initial": "nil"}).status is Status.VALID
     with pytest.raises(UnknownModelError, match="it is a number, a text, true, false or nil"):
         check(path, "register", options={"initial": "[1]"})
-    with pytest.raises(UnknownModelError, match=r"reentrant-mutex cannot have the option limit=0: .*a lock that nobody may acquire"):
+    with pytest.raises(UnknownModelError, match=r"reentrant-mutex cannot have the option limit=0: .*the limit must be at least 1"):
         check(path, "reentrant-mutex", options={"limit": "0"})
 
 
