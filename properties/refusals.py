@@ -151,7 +151,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
         return found[0]
     doubtful = set().union(*found) - set.intersection(*found)
     swap = next(one for one in swaps if one.operation.id in doubtful)
-    what = f"{swap.operation.called()} of {swap.operation.who} may have been refused or not, because the meaning of a cas result is ambiguous"
+    what = f"{swap.operation.called()} of {swap.operation.who} may have been refused or not, because cas results are ambiguous"
     options = " or ".join(f"cas-returns={returns} ({RETURNS[returns].partition(':')[0]})" for returns in conventions)
     raise SpecificationError(f"{what}: set the option {options}").about(swap.operation)
 

@@ -197,7 +197,7 @@ class Glimpses:
         else:
             within = set(one.texts)
             text = next(text for text in other.texts if text in within)
-            why = f"{render(text)} was written once, and appears in two values that start differently"
+            why = f"{render(text)} was written once, and appears in two unrelated values"
             together = [one.head, other.head, text]
         return self._conflict([*self._writers_of(*together), *gets], together, why)
 

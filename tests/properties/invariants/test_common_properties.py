@@ -85,7 +85,7 @@ def test_no_crash() -> None:
     fails(story.verdict(NoCrash()), "crash:KeyError", "n2", "'x'", "node.py:7")
     allowed = story.verdict(NoCrash(frozenset({"KeyError"})))
     assert allowed.status is Status.VALID
-    assert allowed.reason == "no host's program crashed, but for crashes that are allowed: KeyError (1 time)"
+    assert allowed.reason == "no host's program crashed, except for allowed crashes: KeyError (1 time)"
     frames = tuple(f'  File "node.py", line {line}, in {name}\n    ...' for line, name in ((1, "main"), (3, "serve"), (7, "store")))
     story.happens("crash", "n2", error="OSError", message="", where="node.py:7 in store", traceback=(*frames, "OSError"))
     lines = story.verdict(NoCrash(frozenset({"KeyError"}))).evidence.lines
@@ -156,7 +156,7 @@ def test_no_duplicates_in_what_hosts_observe() -> None:
 def test_no_duplicates_rejects_unusable_input() -> None:
     story = Story()
     story.call("audit", None, 3)
-    with pytest.raises(HistoryError, match="needs a tuple"):
+    with pytest.raises(HistoryError, match="a tuple"):
         story.verdict(NoDuplicates("audit"))
     with pytest.raises(ValueError, match="either"):
         NoDuplicates()
@@ -333,7 +333,7 @@ def test_progress() -> None:
     fails(story.verdict(Progress()), "no-progress:cas", "fail", "a cas that p2 invoked after faults had ended did not succeed")
     allowed = story.verdict(Progress(may_fail=True))
     assert allowed.status is Status.VALID
-    assert allowed.reason == "all 2 operations invoked after the calm succeeded, but for 1 that failed, as they may"
+    assert allowed.reason == "all 2 operations invoked after the calm succeeded, except 1 that failed, which may_fail allows"
     writes = story.verdict(Progress(frozenset({"write"})))
     assert writes.status is Status.VALID
     assert writes.reason == "all 1 operations (write) invoked after the calm succeeded", "nothing is said of the cas"

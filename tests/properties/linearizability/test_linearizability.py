@@ -255,7 +255,7 @@ def test_an_unknown_function_error_suggests_a_filter() -> None:
 def test_an_argument_error_suggests_drawing_inside_the_method() -> None:
     events: list[Event] = []
     row(events, "c1", "inc", "web1")
-    said = "the argument of inc is a number, not 'web1': .*draw what is not part of it in the method"
+    said = "the argument of inc is a number, not 'web1': .*draw any others inside the method"
     with pytest.raises(SpecificationError, match=said):
         verdict_of(Linearizable(Counter()), History(events))
 

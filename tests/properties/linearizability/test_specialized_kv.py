@@ -45,7 +45,11 @@ VIOLATIONS: dict[str, tuple[list[Line], str, int]] = {
     "a number": ([append("a"), get(5)], "nobody wrote 5", 1),
     "lost beginning": ([put("a"), append("b"), append("c"), get("bc")], "holds 'a', and the get does not show it", 8),
     "twice in one value": ([append("a"), get("aa")], "'a' was written once, and shows twice", 2),
-    "in two chains": ([put("a"), append("b"), get("ab"), put("c"), get("cb")], "'b' was written once, and appears in two values that start differently", 5),
+    "in two chains": (
+        [put("a"), append("b"), get("ab"), put("c"), get("cb")],
+        "'b' was written once, and appears in two unrelated values",
+        5,
+    ),
     "put after something": ([append("a"), put("b"), get("ab")], "'b' was not appended, so nothing comes before it", 3),
     "incomparable": (
         [append("a", 0, 50), append("b", 1, 51), get("ab", 2, 52), get("ba", 3, 53)],

@@ -64,7 +64,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "stack: held by several": (
         Stack(),
         [push(1, 0, 1), push(2, 2, 3), push(3, 4, 6), pop(1, 5, 8), pop(2, 7, 13), pop(3, 11, 14)],
-        "no order of pushes lets 1, 2, 3 be popped when they were",
+        "no order of pushes lets 1, 2, 3 be popped at those times",
     ),
     "stack: out of nothing": (Stack(), [pop(1, 0, 1)], "nobody put 1 in"),
     "stack: before it was in": (Stack(), [pop(1, 0, 1), push(1, 2, 3)], "1 was taken before it was put in"),

@@ -210,7 +210,7 @@ def test_an_unhashable_state_is_an_error(specification: Specification, words: st
     assert "it has to be hashable: make it a tuple" in str(error.value)
 
 
-@pytest.mark.parametrize(("specification", "words"), [(Random(), "Random.step gives two"), (Remembers(), "None and 1")])
+@pytest.mark.parametrize(("specification", "words"), [(Random(), "Random.step gave different"), (Remembers(), "None and 1")])
 def test_an_impure_step_is_an_error(specification: Specification, words: str) -> None:
     with pytest.raises(SpecificationError, match=r"gave different results for the same input: .* it must be a pure function") as error:
         Linearizable(specification).judge(HISTORY)
