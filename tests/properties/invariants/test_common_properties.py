@@ -158,9 +158,9 @@ def test_no_duplicates_rejects_unusable_input() -> None:
     story.call("audit", None, 3)
     with pytest.raises(HistoryError, match="a tuple"):
         story.verdict(NoDuplicates("audit"))
-    with pytest.raises(ValueError, match="either"):
+    with pytest.raises(ValueError, match="exactly one of"):
         NoDuplicates()
-    with pytest.raises(ValueError, match="either"):
+    with pytest.raises(ValueError, match="exactly one of"):
         NoDuplicates("audit", "log")
 
 
