@@ -131,7 +131,7 @@ def test_an_undecided_history_is_drawn_as_far_as_the_search_came(killpoint: Kill
     assert ended.code == 2
     assert "0 of 13 completed operations were placed in order" not in ended.out
     assert ended.out.rstrip().endswith("The picture is in h.html")
-    assert "not decided: this is how far the search came" in Path("h.html").read_text(encoding="utf-8")
+    assert "not decided: this is the longest order found" in Path("h.html").read_text(encoding="utf-8")
 
 
 def test_a_deadline_that_is_too_short_gives_unknown_and_exit_code_2(killpoint: Killpoint) -> None:
