@@ -1,7 +1,7 @@
-"""Isolation of transactions: which anomalies a history shows, and which levels of isolation that rules out.
+"""Transactional isolation: find the anomalies in a history and the isolation levels that they rule out.
 
-Sources: Adya 1999, "Weak Consistency: A Generalized Theory and Optimistic Implementations for Distributed Transactions"; Kingsbury &
-Alvaro 2020, "Elle: Inferring Isolation Anomalies from Experimental Observations".
+Sources: Adya 1999, "Weak Consistency: A Generalized Theory and Optimistic Implementations for Distributed Transactions"; Kingsbury & Alvaro
+2020, "Elle: Inferring Isolation Anomalies from Experimental Observations".
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""Everything that is wrong with a history of transactions, and what that leaves of the levels of isolation.
+"""Find the anomalies in a history of transactions, and the isolation levels that they rule out.
 
-The steps: read the operations and infer the order of versions (`list_append.py`, `rw_register.py`), which finds what is wrong with single
-reads; build the graph of dependencies and ask whether it has any cycle (`dependencies.py`), which most histories have not; if it
-has, tell the kinds apart (`cycles.py`) and put each into words.  Where that does not settle the weak levels, decide them (`weak.py`);
-where it leaves consistent view standing, look for cycles among what that forces as well (`inferred_order.py`).  What is left open of
-serializability and snapshot isolation a search decides (`strong.py`).  Registers whose transactions fit into a serial order that goes with
-real time need none of this (`serial.py`).
+1. Infer the version order and find the anomalies of single reads (`list_append.py`, `rw_register.py`).
+2. Build the dependency graph and test it for any cycle (`dependencies.py`).  Most histories have none.
+3. If there is a cycle, classify the cycles (`cycles.py`) and explain each kind.
+4. Decide the weak levels that are still open (`weak.py`).
+5. If consistent view is not ruled out, add the edges that it forces and look for cycles again (`inferred_order.py`).
+6. Decide the remaining levels, such as serializability and snapshot isolation, by a complete search (`strong.py`).
+
+An acyclic register history skips steps 3 to 6 if `serial.py` finds a serial order that respects real time.
 """
 
 from __future__ import annotations
@@ -40,18 +42,24 @@ WORKLOADS: dict[str, str] = {
     "list-append": "Transactions that append unique elements to lists and read them, judged by a level of isolation.",
     "rw-register": "Transactions that write unique values to registers and read them, judged by a level of isolation.",
 }
-"""What the two workloads are, by their names."""
+"""The one-line description of each workload, by name."""
 
 
 @dataclass(frozen=True)
 class Analysis:
-    """What is wrong with a history.
+    """The result of `analyse`: the anomalies in a history and the state of each isolation level.
 
-    `anomalies` holds a few of each kind, the gravest first, and `counts` how many were met (of cycles, one of each kind is looked for).
-    `ruled_out` are the levels that cannot hold, `standing` the strongest of the others.  `ambiguous` says why nothing could be inferred of
-    some keys; empty where it could of all; `writers` are the ids of those who made it so.  `serial` is true if a serial order was found
-    that explains every read and respects real time, which no level asks more than.  Nothing was found against levels that are `undecided`,
-    while the search for an order that shows them was given up, and nothing was looked for against those that are `unasked`.
+    Attributes:
+        transactions: The number of transactions in the history.
+        anomalies: A few examples of each kind of anomaly, most severe first.
+        counts: The number found of each kind.  Only one cycle of each kind is searched for.
+        ruled_out: The levels that the history violates.
+        standing: The strongest levels that are not ruled out, undecided or unasked.
+        ambiguous: The reason why some keys could not be checked, or "" if all were checked.
+        writers: The ids of the operations that wrote the ambiguous value.
+        serial: True if a serial order explains every read and respects real time, which satisfies every level.
+        undecided: The levels for which the search gave up without finding a violation.
+        unasked: The levels that were not checked.
     """
 
     transactions: int
@@ -75,15 +83,21 @@ def analyse(
     weak: bool = True,
     level: str | None = None,
 ) -> Analysis:
-    """Find every kind of anomaly in these operations, all of which must be transactions.
+    """Find the anomalies in a history of transactions.
 
-    Those of `weak.py` and `strong.py`, and what makes a search for them needless (`serial.py`), are looked for only if `weak`; those of
-    `strong.py` as far as the answer for one `level` needs it, or for all.
+    Args:
+        operations: The history.  Every operation must be a transaction.
+        workload: "list-append" or "rw-register".
+        sequential_keys: Assume that each register is sequentially consistent.
+        linearizable_keys: Assume that each register is linearizable.
+        weak: If False, skip the checks in `weak.py`, `strong.py` and `serial.py`.
+        level: Run only the searches of `strong.py` that decide this level.  None runs all of them.
 
-    `sequential_keys` and `linearizable_keys` are assumptions about each key of `rw-register`; see `rw_register.py`.
+    Returns:
+        The anomalies and the levels that they rule out.
 
     Raises:
-        SpecificationError: an operation is no transaction of this workload, or there is no such workload.
+        SpecificationError: The workload is unknown, or an operation is not one of its transactions.
     """
     if workload not in WORKLOADS:
         raise SpecificationError(f"there is no workload {workload!r}: there are {' and '.join(WORKLOADS)}")
@@ -91,21 +105,21 @@ def analyse(
     ambiguous = ""
     writers: tuple[int, ...] = ()
     try:
-        history = _read(given, workload, sequential_keys, linearizable_keys)
+        history = _parse(given, workload, sequential_keys, linearizable_keys)
     except AmbiguityError as error:
-        # What holds of a whole history holds of some of its keys, so what is wrong with the others is wrong.
+        # An anomaly on a subset of the keys is an anomaly of the whole history, so check the unambiguous keys.
         ambiguous, writers = str(error), (*error.writers,)
-        history = _read(_without(given, frozenset(error.keys)), workload, sequential_keys, linearizable_keys)
+        history = _parse(_drop_keys(given, frozenset(error.keys)), workload, sequential_keys, linearizable_keys)
     consistent = history.dependencies.consistent()
     if consistent and not history.findings.counts and (not isinstance(history, Registers) or (weak and serial_order(history) is not None)):
         return Analysis(len(given), standing=strongest(()), ambiguous=ambiguous, writers=writers, serial=True)
     suspects = [] if consistent else _find_cycles(history)
-    _doubt_overwrites(history, lambda others: _read(others, workload, sequential_keys, linearizable_keys))
+    _relabel_uncertain_g0(history, lambda others: _parse(others, workload, sequential_keys, linearizable_keys))
     undecided: list[str] = []
     unasked: list[str] = []
-    # Of lists the order of versions is known, so that one without cycles is the serial order that every level asks for.
+    # Lists reveal their version order, so an acyclic list history already has a serial order.
     if not consistent or isinstance(history, Registers):
-        undecided, unasked = _find_others(history, suspects, level, weak=weak)
+        undecided, unasked = _check_remaining_levels(history, suspects, level, weak=weak)
     counts = history.findings.counts
     anomalies = history.findings.anomalies()
     kinds = dict.fromkeys(anomaly.kind for anomaly in anomalies)
@@ -116,10 +130,10 @@ def analyse(
     )
 
 
-def _find_others(history: Transactions, suspects: Sequence[int], level: str | None, *, weak: bool) -> tuple[list[str], list[str]]:
-    """Look for what the dependencies do not show by themselves; returns the levels that could not be decided, and those not asked for.
+def _check_remaining_levels(history: Transactions, suspects: Sequence[int], level: str | None, *, weak: bool) -> tuple[list[str], list[str]]:
+    """Record the anomalies that the dependency graph alone does not show.  Return the undecided levels and the unchecked levels.
 
-    `suspects` are the nodes that cycles of dependencies may need.
+    `suspects` are the nodes that may lie on a dependency cycle.
     """
     findings = history.findings
     out = frozenset(ruled_out(findings.counts))
@@ -131,10 +145,10 @@ def _find_others(history: Transactions, suspects: Sequence[int], level: str | No
         anomaly = weak_anomaly(commits)
         if anomaly is not None and WEAK[anomaly.kind] not in out and findings.wants(anomaly.kind):
             findings.keep(anomaly)
-    # Forced edges are for consistent view and above only, so nothing that is decided for other levels may see them.  Where all that speaks
-    # against it is `internal`, a cycle says more.
+    # Forced edges hold only for consistent view and stronger levels, so the checks of other levels must not see them.  If `internal` is the
+    # only anomaly that rules out consistent view, still look for a cycle, which explains more.
     out = frozenset(ruled_out(kind for kind in findings.counts if kind != "internal"))
-    # An order without cycles but for real time is one of all versions, so only what asks for real time is left to be refuted.
+    # If every cycle needs real time, a total version order exists.  Only the real-time levels can then be refuted.
     serial = history.ordered and all(kind.endswith("-realtime") for kind in findings.counts if kind.startswith("G"))
     if "consistent-view" not in out and not (serial and "strong-snapshot-isolation" in out):
         forced = Forced(history)
@@ -149,24 +163,24 @@ def _find_others(history: Transactions, suspects: Sequence[int], level: str | No
     return undecided, unasked
 
 
-def _read(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
-    """The transactions; some write down what is to be read without the place for what is (`[:r :x]`)."""
+def _parse(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
+    """Parse the transactions.  Also accept reads that omit the value placeholder, such as `[:r :x]`."""
     try:
-        return _made(operations, workload, sequential_keys, linearizable_keys)
+        return _build_history(operations, workload, sequential_keys, linearizable_keys)
     except SpecificationError:
-        completed = [_with_places(operation) for operation in operations]
+        completed = [_add_read_placeholders(operation) for operation in operations]
         if completed == operations:
             raise
-        return _made(completed, workload, sequential_keys, linearizable_keys)
+        return _build_history(completed, workload, sequential_keys, linearizable_keys)
 
 
-def _made(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
+def _build_history(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
     if workload == "list-append":
         return Lists(operations)
     return Registers(operations, sequential_keys=sequential_keys, linearizable_keys=linearizable_keys)
 
 
-def _with_places(operation: Operation) -> Operation:
+def _add_read_placeholders(operation: Operation) -> Operation:
     asked: Any = operation.argument
     if not isinstance(asked, tuple) or not any(isinstance(part, tuple) and len(part) == 2 and part[0] == READ for part in asked):
         return operation
@@ -174,8 +188,8 @@ def _with_places(operation: Operation) -> Operation:
     return replace(operation, argument=tuple(places))
 
 
-def _without(operations: Sequence[Operation], keys: AbstractSet[Value]) -> list[Operation]:
-    """The operations without what they do to some keys."""
+def _drop_keys(operations: Sequence[Operation], keys: AbstractSet[Value]) -> list[Operation]:
+    """Return the operations without their micro-operations on `keys`."""
     found = []
     for operation in operations:
         asked: Any = operation.argument
@@ -185,18 +199,18 @@ def _without(operations: Sequence[Operation], keys: AbstractSet[Value]) -> list[
     return found
 
 
-def _doubt_overwrites(history: Transactions, read: Callable[[Sequence[Operation]], Transactions]) -> None:
-    """Find circles of overwrites that need nobody of unknown outcome; one that does is told as G1c.
+def _relabel_uncertain_g0(history: Transactions, read: Callable[[Sequence[Operation]], Transactions]) -> None:
+    """Relabel a G0 cycle as G1c if it needs a transaction of unknown outcome, then look for G0 without such transactions.
 
-    That its writes were read shows that it committed only where nothing else may be read.  If it aborted, there is no G0 but a G1a; so
-    there is what read committed forbids in any case.
+    A read of such a transaction's write proves a commit only if aborted reads are impossible.  If the transaction aborted, the anomaly is
+    G1a and not G0.  Either way the history violates read committed.
     """
     findings = history.findings
     unknown = {operation.id for operation in history.operations if operation.pending}
-    circles = [anomaly for anomaly in findings.anomalies() if anomaly.kind.startswith("G0")]
-    if unknown.isdisjoint(number for anomaly in circles for number in anomaly.operations):
+    write_cycles = [anomaly for anomaly in findings.anomalies() if anomaly.kind.startswith("G0")]
+    if unknown.isdisjoint(number for anomaly in write_cycles for number in anomaly.operations):
         return
-    for anomaly in circles:
+    for anomaly in write_cycles:
         findings.rename(anomaly.kind, anomaly.kind.replace("G0", "G1c"))
     certain = read([replace(operation, outcome=FAIL) if operation.pending else operation for operation in history.operations])
     for kind, cycle in cycles(certain.dependencies, [operation.process for operation in certain.operations]):
@@ -205,7 +219,7 @@ def _doubt_overwrites(history: Transactions, read: Callable[[Sequence[Operation]
 
 
 def _find_cycles(history: Transactions, forced: Forced | None = None) -> Sequence[int]:
-    """Put down one cycle of each kind, with forced edges or without; returns the nodes that cycles may need."""
+    """Record one cycle of each kind, using the `forced` edges if given.  Return the nodes that may lie on a cycle."""
     findings = history.findings
     before = frozenset() if forced is None else implied(findings.counts)
 

@@ -1,4 +1,4 @@
-"""What can be wrong with a history of transactions: anomalies, and the notebook in which they are collected."""
+"""Anomalies of transaction histories, and the collector that counts them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 __all__ = ["Anomaly", "Findings", "Step", "Why", "meaning", "picture"]
 
 EXAMPLES = 4
-"""How many anomalies of a kind are kept; of a database that is thoroughly broken there may be as many as reads."""
+"""The number of examples kept per kind.  A badly broken database can produce one anomaly per read."""
 
 
 MEANINGS = {
@@ -39,13 +39,13 @@ MEANINGS = {
     "fractured-read": "a transaction saw only a part of what another wrote, or not what its own process had written",
     "causality-violation": "a transaction missed what came before something that it saw",
 }
-"""Every kind of anomaly in a few words; those of cycles may have one of `COUNTING` behind them."""
+"""A short description of each kind of anomaly.  The name of a cycle may also end in one of the suffixes in `COUNTING`."""
 
 COUNTING = {"-process": ", if the order of each process counts", "-realtime": ", if real time counts"}
 
 
 def meaning(kind: str) -> str:
-    """What an anomaly of this kind is, for who does not know its name."""
+    """Return a plain description of an anomaly kind such as `G-single-realtime`."""
     if kind in MEANINGS:
         return MEANINGS[kind]
     suffix = next(one for one in COUNTING if kind.endswith(one))
@@ -53,8 +53,7 @@ def meaning(kind: str) -> str:
 
 
 class Why(NamedTuple):
-    """Why one transaction comes before another: a sentence that says so and shows it, the key in question, if there is one, and the ids of
-    the others that it speaks of."""
+    """The explanation of an edge: a sentence, the key involved (if any), and the ids of the other transactions that it mentions."""
 
     said: str
     key: str = ""
@@ -62,9 +61,14 @@ class Why(NamedTuple):
 
 
 class Step(msgspec.Struct, frozen=True):
-    """One edge of a cycle: operation `before` must come before operation `after`, and why.
+    """One edge of a cycle: operation `before` must precede operation `after`.
 
-    `kind` is ww, wr, rw, process or realtime, `key` what the first three are about.
+    Attributes:
+        before: The id of the earlier operation.
+        after: The id of the later operation.
+        kind: "ww", "wr", "rw", "process" or "realtime".
+        why: A sentence that justifies the edge.
+        key: The key of a ww, wr or rw dependency.
     """
 
     before: int
@@ -75,17 +79,19 @@ class Step(msgspec.Struct, frozen=True):
 
     @property
     def label(self) -> str:
-        """`ww x`, `realtime`."""
+        """The edge's label in a diagram, such as `ww x` or `realtime`."""
         return f"{self.kind} {self.key}".rstrip()
 
 
 class Anomaly(msgspec.Struct, frozen=True):
-    """Something that must not happen at some level of isolation.
+    """One occurrence of a phenomenon that some isolation level forbids.
 
-    `kind` is one of `levels.ANOMALIES`.  `lines` tell it to a person who knows the transactions (see `explain_transactions.py`);
-    `operations` are the ids
-    of those, the decisive one last, and `witnesses` of the others that the lines speak of.  A cycle has its `steps`, in order, the last of
-    which leads back to the first.
+    Attributes:
+        kind: One of `ANOMALIES`.
+        lines: The explanation, which names transactions as `T7`.
+        operations: The ids of the transactions involved, with the decisive one last.
+        steps: The edges of a cycle, in order.  Empty if the anomaly is not a cycle.
+        witnesses: The ids of the other transactions that `lines` mentions.
     """
 
     kind: str
@@ -96,42 +102,42 @@ class Anomaly(msgspec.Struct, frozen=True):
 
     @property
     def told(self) -> tuple[int, ...]:
-        """The ids of all that the lines speak of."""
+        """The ids of all transactions that the explanation mentions."""
         return tuple(dict.fromkeys((*self.operations, *self.witnesses)))
 
 
 class Findings:
-    """The anomalies of a history: the first few of each kind, and how many there are."""
+    """A collector that counts the anomalies of each kind and keeps the first few examples."""
 
     def __init__(self) -> None:
         self.counts: dict[str, int] = {}
         self._kept: dict[str, list[Anomaly]] = {}
 
     def wants(self, kind: str) -> bool:
-        """Count one more of a kind; True if it should be told in full."""
+        """Count one more anomaly of this kind.  Return True if the caller should build it and pass it to `keep`."""
         self.counts[kind] = self.counts.get(kind, 0) + 1
         return self.counts[kind] <= EXAMPLES
 
     def keep(self, anomaly: Anomaly) -> None:
-        """Take one that was wanted."""
+        """Store an example for which `wants` returned True."""
         self._kept.setdefault(anomaly.kind, []).append(anomaly)
 
     def rename(self, kind: str, other: str) -> None:
-        """Call what was found by another name, under which there is nothing yet."""
+        """Relabel the anomalies of `kind` as `other`, which must have none yet."""
         self.counts[other] = self.counts.pop(kind)
         self._kept[other] = [msgspec.structs.replace(anomaly, kind=other) for anomaly in self._kept.pop(kind, [])]
 
     def anomalies(self) -> tuple[Anomaly, ...]:
-        """Those that were kept, the gravest first."""
+        """Return the stored examples, most severe first."""
         return tuple(anomaly for kind in ANOMALIES for anomaly in self._kept.get(kind, ()))
 
 
 def picture(anomalies: Iterable[Anomaly]) -> nx.MultiDiGraph[int]:
-    """The cycles of some anomalies as one graph, for people and for drawing: nodes are operation ids, edges have `kind` and `why`.
+    """Return the cycles of `anomalies` as one networkx graph.
 
-    networkx is imported when this is called, which takes half a second the first time.
+    Nodes are operation ids.  Edges have the attributes `kind` and `why`.  The first call imports networkx, which takes half a second.
     """
-    import networkx as nx  # noqa: PLC0415  # half a second
+    import networkx as nx  # noqa: PLC0415  # slow to import
 
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     for anomaly in anomalies:

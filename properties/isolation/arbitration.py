@@ -1,15 +1,16 @@
-"""Orders that must exist: which writes come before which, from what was read, and the circle in which that cannot be.
+"""Infer the arbitration order of writes from reads, and find a cycle if no such order exists.
 
-Weak models have one thing in common.  Reads say who wrote what they saw; the model says which other writes they must have seen as
-well (**visible** ones: of the same session, or seen by who wrote what was read, ...).  A visible write of the same key that was not what
-the read returned has been overwritten: it comes earlier in the **order of writes** (arbitration, or commit order).  The history fits the
-model if and only if these edges and those that the model orders anyway make no circle, since any order that respects them will do
-(Bouajjani et al. 2017; Biswas & Enea 2019).  Visibility here never depends on the order, so one pass finds all edges.
+The weak models share one structure.  Each read identifies the write that it returned.  The model defines which other writes were *visible*
+to the read, such as earlier writes of the same session.  A visible write to the same key must have been overwritten, so it precedes the
+returned write in the *arbitration order* (or commit order).  A history satisfies the model if and only if these edges and the model's own
+edges form no cycle (Bouajjani et al. 2017; Biswas & Enea 2019).  Visibility never depends on arbitration here, so one pass finds all edges.
 
-Where visibility follows chains (a session whose n-th write is visible has the first n visible), it is one number per chain, a
-**vector clock**.  Nodes are visited in topological order; of each chain only the latest visible write of the key makes an edge, and
-only if what was read does not come after it anyway.  Cost: nodes and reads times chains (AWDIT: Møldrup & Pavlogiannis, PLDI 2025), with
-a very small constant, since most chains have nothing new.  A clock is forgotten after its last use.
+A *chain* is a sequence, such as a session, in which seeing the n-th write implies seeing all earlier ones.  Visibility is then a vector
+clock with one entry per chain.  Nodes are visited in topological order.  Only the latest visible write to the key in each chain adds an
+edge, and only if the returned write does not already follow it.  A clock is freed after its last use.
+
+Cost: (nodes + reads) times chains, as in AWDIT (Møldrup & Pavlogiannis, PLDI 2025).  The constant is small, because most chains have not
+advanced.
 """
 
 from __future__ import annotations
@@ -25,21 +26,21 @@ from .scc import strong_components
 __all__ = ["BEGINNING", "EFFORT", "Arbitration", "Edge", "Visibility", "path"]
 
 BEGINNING = -1
-"""Who wrote what every key begins with."""
+"""The pseudo-writer of every key's initial value."""
 
 NONE: Mapping[int, Container[int]] = MappingProxyType({})
 
 EFFORT = 400_000
-"""How many edges may be looked at in search of a shorter circle."""
+"""The maximum number of edges to examine while looking for a shorter cycle."""
 
 Edge: TypeAlias = tuple[int, int, int]
-"""Source, target, and why: the number of a reader, or one of the caller's own kinds, which are negative."""
+"""Source, target and cause.  The cause is a reader's node number, or a negative edge kind that the caller defines."""
 
 
 class Arbitration:
-    """What must come before what, among nodes 0 to n - 1.
+    """A graph of ordering constraints on nodes 0 to n - 1.
 
-    An edge is kept as `target * span + why`, where whoever read is `why`, and kinds of the caller come after all readers.
+    An edge is stored as `target * span + why`.  Negative kinds wrap around, so they follow the node numbers.
     """
 
     def __init__(self, count: int) -> None:
@@ -47,75 +48,75 @@ class Arbitration:
         self._span = count + 8
         self._edges: list[list[int]] = [[] for _ in range(count)]
         self.vanished: tuple[int, int] | None = None
-        """A write and a reader that must have seen it, but saw what was there in the beginning."""
+        """A pair (write, reader) in which the reader returned the initial value although the write was visible."""
 
     def add(self, source: int, target: int, why: int) -> None:
-        """One edge; none from a node to itself."""
+        """Add an edge.  Ignore self-loops."""
         if source != target:
             self._edges[source].append(target * self._span + why % self._span)
 
     def overwritten(self, write: int, later: int, reader: int) -> None:
-        """`reader` saw `later` although `write`, of the same key, was visible to it."""
+        """Record that `reader` returned `later` while `write`, to the same key, was visible."""
         if later != BEGINNING:
             self.add(write, later, reader)
         elif self.vanished is None:
             self.vanished = write, reader
 
     def successors(self, node: int) -> Iterator[tuple[int, int]]:
-        """Where edges lead, and why."""
+        """Yield the target and the cause of each edge from `node`."""
         for edge in self._edges[node]:
             target, why = divmod(edge, self._span)
             yield target, why if why < self.count else why - self._span
 
     def circular(self) -> bool:
-        """True if there is a circle, so that no order exists."""
-        return bool(self._tangles())
+        """Return True if the graph has a cycle."""
+        return bool(self._cyclic_components())
 
     def circle(self) -> list[Edge] | None:
-        """A short circle; None if an order exists."""
+        """Return a short cycle, or None if the graph is acyclic."""
         best: list[Edge] | None = None
         spent = 0
-        for component in self._tangles():
+        for component in self._cyclic_components():
             among = set(component)
             for start in component:
                 if best is not None and (spent > EFFORT or len(best) == 2):
                     return best
-                found, looked = self._round(start, among, None if best is None else len(best) - 1)
-                spent += looked
+                found, examined = self._shortest_cycle_through(start, among, None if best is None else len(best) - 1)
+                spent += examined
                 best = found or best
         return best
 
-    def _tangles(self) -> list[list[int]]:
-        """The strong components with circles in them, the smallest first."""
+    def _cyclic_components(self) -> list[list[int]]:
+        """Return the strongly connected components that contain cycles, smallest first."""
         span = self._span
         components = strong_components([[edge // span for edge in edges] for edges in self._edges])
         return sorted((sorted(one) for one in components if len(one) > 1), key=lambda one: (len(one), one))
 
-    def _round(self, start: int, among: AbstractSet[int], longest: int | None) -> tuple[list[Edge] | None, int]:
-        """The shortest circle through a node, of at most so many edges, and how many edges were looked at."""
-        came: dict[int, tuple[int, int]] = {}
-        level, length, looked = [start], 0, 0
+    def _shortest_cycle_through(self, start: int, among: AbstractSet[int], longest: int | None) -> tuple[list[Edge] | None, int]:
+        """Return the shortest cycle through `start` with at most `longest` edges (or None), and the number of edges examined."""
+        parents: dict[int, tuple[int, int]] = {}
+        level, length, examined = [start], 0, 0
         while level and (longest is None or length < longest):
             length += 1
             following = []
             for node in level:
                 for target, why in self.successors(node):
-                    looked += 1
+                    examined += 1
                     if target == start:
-                        came[target] = node, why
-                        return _traced(came, start, start), looked
-                    if target in among and target not in came:
-                        came[target] = node, why
+                        parents[target] = node, why
+                        return _trace_back(parents, start, start), examined
+                    if target in among and target not in parents:
+                        parents[target] = node, why
                         following.append(target)
             level = following
-        return None, looked
+        return None, examined
 
 
 class Visibility:
-    """Who is visible to whom by paths: nodes with predecessors, some of which stand in chains.
+    """A visibility relation defined by reachability: a node sees all of its ancestors.
 
-    `chains[node]` is the chain in which the node counts, -1 for none; the nodes of a chain come in its order, and each has the one
-    before it among its `predecessors`, directly or not.  Nodes without a chain need none of their own in `chains`, if they come last.
+    `chains[node]` is the node's chain, or -1 for none.  The nodes of a chain are numbered in order, and each is an ancestor of the next.
+    `chains` may omit trailing nodes that have no chain.
     """
 
     def __init__(self, predecessors: Sequence[Sequence[int]], chains: Sequence[int]) -> None:
@@ -130,14 +131,17 @@ class Visibility:
         arbitration: Arbitration,
         own: Mapping[int, Container[int]] = NONE,
     ) -> bool:
-        """Put down which writes were overwritten; False if the predecessors go in a circle.
+        """Add an edge to `arbitration` for each overwritten write.  Return False if the predecessors form a cycle.
 
-        `reads` holds for each node what it read: keys, who wrote what was there, and by which of its predecessors it saw that.  To
-        readers in `own` these writes are not visible, though those before them are.  `marks` are (node, key, write): who sees this
-        node sees this write of this key.  Of each chain and key the marks come in order, and so do their writes.
+        Args:
+            reads: For each node, its reads as (key, writer, the predecessor through which it saw the write).
+            marks: Triples (node, key, write), meaning that seeing the node implies seeing that write to that key.  Within a chain and key,
+                both the marks and their writes must be in order.
+            arbitration: The graph that receives the edges.
+            own: For some readers, writes to treat as invisible.  Earlier writes of the same chain stay visible.
         """
-        places, predecessors, chains = self._places(), self.predecessors, self.chains
-        rows = self._rows(marks, places)
+        places, predecessors, chains = self._chain_positions(), self.predecessors, self.chains
+        rows = self._index_marks(marks, places)
         uses = [0] * len(predecessors)
         following: list[list[int]] = [[] for _ in predecessors]
         for node, before in enumerate(predecessors):
@@ -176,8 +180,8 @@ class Visibility:
                     ready.append(other)
         return len(ready) == len(predecessors)
 
-    def _places(self) -> list[int]:
-        """The place of each node in its chain, from 1."""
+    def _chain_positions(self) -> list[int]:
+        """Return the position of each node in its chain, starting at 1."""
         lengths = [0] * self.width
         places = [0] * len(self.chains)
         for node, chain in enumerate(self.chains):
@@ -186,10 +190,10 @@ class Visibility:
                 places[node] = lengths[chain]
         return places
 
-    def _rows(
+    def _index_marks(
         self, marks: Iterable[tuple[int, Hashable, int]], places: Sequence[int]
     ) -> dict[Hashable, list[tuple[int, list[int], list[int]]]]:
-        """For each key its chains, with the places of the marks in each, and their writes."""
+        """Return, for each key, a list of (chain, positions of its marks, their writes)."""
         found: dict[Hashable, dict[int, tuple[list[int], list[int]]]] = {}
         for node, key, write in marks:
             positions, writes = found.setdefault(key, {}).setdefault(self.chains[node], ([], []))
@@ -202,29 +206,29 @@ class Visibility:
 
 
 def path(predecessors: Sequence[Sequence[int]], start: int, end: int) -> list[int]:
-    """The nodes of a shortest path from one node to another, both included; empty if there is none."""
-    came = {end: end}
+    """Return the nodes of a shortest path from `start` to `end`, inclusive, or [] if there is no path."""
+    parents = {end: end}
     level = [end]
-    while level and start not in came:
+    while level and start not in parents:
         following = []
         for node in level:
             for other in predecessors[node]:
-                if other not in came:
-                    came[other] = node
+                if other not in parents:
+                    parents[other] = node
                     following.append(other)
         level = following
-    if start not in came:
+    if start not in parents:
         return []
     nodes = [start]
     while nodes[-1] != end:
-        nodes.append(came[nodes[-1]])
+        nodes.append(parents[nodes[-1]])
     return nodes
 
 
-def _traced(came: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+def _trace_back(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
     edges: list[Edge] = []
     while not edges or end != start:
-        before, why = came[end]
+        before, why = parents[end]
         edges.append((before, end, why))
         end = before
     return edges[::-1]

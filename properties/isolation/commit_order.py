@@ -1,8 +1,8 @@
-"""The question whether some transactions fit into an order of beginnings and commits, as a polygraph.
+"""Encode as a polygraph whether some transactions have a valid order of begin and commit events.
 
-A transaction that only reads may commit as soon as it began, and one that only writes may begin when it commits; so it is one event, as
-all are where transactions run alone.  The order of a session is that of its transactions.  Real time needs one more event for each
-completion that an invocation follows, and all these in a row, instead of an edge for each pair.
+Under snapshot isolation, a transaction that both reads and writes has two events.  Every other transaction has one: a read-only transaction
+can commit when it begins, and a write-only one can begin when it commits.  Session order links consecutive transactions.  Real time is
+encoded as a chain of helper events, one for each group of completions between invocations, which avoids an edge per pair.
 """
 
 from __future__ import annotations
@@ -18,20 +18,21 @@ from .weak import Commits
 
 __all__ = ["Promise", "Schedule"]
 
-PATIENCE = 300
-"""How many events may be looked at, for each transaction."""
+EVENTS_PER_TRANSACTION = 300
+"""The search budget, in events examined per transaction."""
 
-LEAST = 2_000_000
-"""How many may be in any case."""
+MIN_BUDGET = 2_000_000
+"""The minimum search budget, in events."""
 
 LONGEST = 100
-"""Events after its invocation in which a transaction is expected to take effect: one may take for ever."""
+"""A cap on a transaction's duration, in history events, when guessing where it took effect.  Some transactions never complete."""
 
 
 class Promise(NamedTuple):
-    """A level of isolation, what it is called if it is broken, and what it asks beyond an order.
+    """An isolation level, the anomaly kind that reports its violation, and the constraints that it imposes.
 
-    Without `order` it is for `visibility.py`; then `updates` says that only those reads count whose key the transaction wrote as well.
+    If `order` is False, the level needs no total order and `visibility.py` decides it.  `updates` then restricts the check to reads of keys
+    that the transaction also wrote.
     """
 
     level: str
@@ -44,13 +45,13 @@ class Promise(NamedTuple):
 
 
 class Schedule:
-    """Some transactions, by their numbers, and whether they can have run as was promised."""
+    """A search for a commit order of the transactions `numbers` that satisfies an isolation level."""
 
     def __init__(self, commits: Commits, promise: Promise, numbers: Sequence[int]) -> None:
         self.commits = commits
         self.promise = promise
         self.numbers = numbers
-        self._whose: list[int] = []  # per event: the transaction, or `NOBODY`
+        self._owners: list[int] = []  # per event: its transaction, or `NOBODY` for a real-time helper
         self._hints: list[int] = []
         self._successors: list[list[int]] = []
         self._begins: dict[int, int] = {}
@@ -70,18 +71,18 @@ class Schedule:
         self._graph = Polygraph(self._successors, self._hints, versions)
 
     def possible(self) -> bool | None:
-        """Whether there is an order; None if that is not known after looking at `PATIENCE` events per transaction."""
-        return self._graph.solve(max(LEAST, PATIENCE * len(self.numbers)))
+        """Return whether an order exists, or None if the search budget runs out."""
+        return self._graph.solve(max(MIN_BUDGET, EVENTS_PER_TRANSACTION * len(self.numbers)))
 
     def involved(self) -> list[int]:
-        """If there is none: transactions that have none among themselves."""
-        return sorted({self._whose[event] for event in self._graph.involved()} - {NOBODY})
+        """Return a subset of the transactions that has no valid order.  Call this after `possible` returns False."""
+        return sorted({self._owners[event] for event in self._graph.involved()} - {NOBODY})
 
     def _event(self, number: int, hint: int) -> int:
-        self._whose.append(number)
+        self._owners.append(number)
         self._hints.append(hint)
         self._successors.append([])
-        return len(self._whose) - 1
+        return len(self._owners) - 1
 
     def _add(self, number: int) -> None:
         commits, invoked = self.commits, self._invoked[number]
@@ -104,7 +105,7 @@ class Schedule:
         moments = [(self._invoked[number], 1, number) for number in self.numbers]
         moments += [(self._completed[number], 0, number) for number in self.numbers if self._completed[number] != NEVER]
         latest = NOBODY
-        open_ = False  # whether nothing was invoked since
+        open_ = False  # True if no invocation has followed the latest helper event
         for when, invokes, number in sorted(moments):
             if invokes:
                 open_ = False

@@ -1,27 +1,27 @@
-"""Which cycles a graph of transactions has: the kinds that Adya, Cerone and Kingsbury tell apart, each with a short example.
+"""Classify the cycles of a dependency graph as Adya, Cerone and Kingsbury do, and find a short example of each kind.
 
-==============  =================================================================================================
+==============  ====================================
 G0              `ww` edges only
 G1c             `ww` and `wr` edges
 G-single        exactly one `rw` edge
-G-nonadjacent   several `rw` edges, no two of them in a row
-G2-item         some `rw` edges in a row
-==============  =================================================================================================
+G-nonadjacent   several `rw` edges, no two adjacent
+G2-item         some adjacent `rw` edges
+==============  ====================================
 
-Each with `-process` if it needs the order of a process as well, with `-realtime` if it needs that of real time.  A kind that
-follows from one that was found is not searched for, so that what is said is the gravest, and never a longer version of it: a
-cycle that needs no real time is not told as one that does.
+A kind has the suffix `-process` if the cycle needs process order, and `-realtime` if it needs real-time order.  A kind that is implied by
+one already found is skipped, so only the most severe form of a cycle is reported.
 
-Only nodes that lie on some cycle take part (`Dependencies.suspects`).  Every kind is decided exactly, by
+The searches cover only the nodes that may lie on a cycle (`Dependencies.suspects`).  Every kind is decided exactly:
 
-- strong components, of the edges that are allowed.  For G-nonadjacent of the graph whose nodes also remember whether the
-  last edge was `rw`; a closed walk there that meets a node twice contains a shorter one of the same or a graver kind;
-- for G-single, whether the target of any `rw` edge reaches its source without another one: bits, one for each such edge, are
-  passed on in topological order, thousands at a time;
-- for real time, the latest invocation among all that lead to a node (see `dependencies.py`).
+- Most kinds use the strongly connected components of the allowed edges.  For G-nonadjacent, each node also records whether the last edge
+  was `rw`.  A closed walk that repeats a node then contains a shorter cycle of the same or a more severe kind.
+- G-single tests whether the target of an `rw` edge reaches its source without another `rw` edge.  It propagates one bit per edge in
+  topological order, thousands at a time.
+- The real-time kinds propagate the latest invocation among a node's ancestors (see `dependencies.py`).
 
-The example is the shortest that breadth-first searches from the first few hundred candidates find; in small components, the shortest
-of all.  Cost: linear in the suspects and their edges, but for G-single, which takes suspects times `rw` edges divided by some thousands.
+The example is the shortest cycle that breadth-first searches find within `EFFORT`.  In small components it is the shortest overall.
+
+Cost: linear in the candidate nodes and their edges.  G-single takes candidates times `rw` edges, divided by a few thousand.
 """
 
 from __future__ import annotations
@@ -38,16 +38,16 @@ from .scc import strong_components
 __all__ = ["Cycle", "cycles"]
 
 Edge: TypeAlias = tuple[int, int, int]
-"""Source, target, kind."""
+"""A triple (source, target, kind)."""
 
 Cycle: TypeAlias = tuple[Edge, ...]
-"""Edges, each beginning where the one before ends, and the first where the last ends."""
+"""A closed sequence of edges.  Each edge starts where the previous one ends."""
 
 EFFORT = 200_000
-"""How many nodes may be visited in search of a shorter example of one kind."""
+"""The maximum number of nodes to visit while looking for a shorter example of one kind."""
 
 MEMORY = 1 << 28
-"""Bits that the search for G-single holds at a time, at most."""
+"""The maximum number of bits that the G-single search holds at once."""
 
 ALLOWED = {
     "G0": frozenset({WW, PROCESS}),
@@ -57,25 +57,25 @@ ALLOWED = {
 NEEDED = {"G0": WW, "G1c": WR, "G-single": RW, "G-nonadjacent": RW, "G2-item": RW}
 
 
-class Layered(NamedTuple):
-    """A graph whose nodes are `node * width + memory`."""
+class ProductGraph(NamedTuple):
+    """The product of a graph and an automaton with `width` states.  Its nodes are `node * width + state`."""
 
     width: int
     successors: Successors
 
-    def below(self, edges: Iterable[Edge]) -> list[Edge]:
-        """Edges as those between nodes, without what is remembered."""
+    def project(self, edges: Iterable[Edge]) -> list[Edge]:
+        """Project `edges` onto the original graph by dropping the automaton state."""
         return [(source // self.width, target // self.width, kind) for source, target, kind in edges]
 
 
 def cycles(
     dependencies: Dependencies, processes: Sequence[str], suspects: Sequence[int] | None = None
 ) -> Iterator[tuple[str, Cycle]]:
-    """The kinds of cycles there are, and one of each, over the numbers of the transactions; junctions are among them.
+    """Yield (kind, example) for each kind of cycle in the graph.  Examples use transaction numbers and may include junctions.
 
-    `processes` says whose each transaction is.  `suspects` are those of `Dependencies`, for who knows them already.
+    `processes` gives the process of each transaction.  Pass `suspects` if `Dependencies.suspects` was already computed.
     """
-    search = Search(dependencies, processes, dependencies.suspects(processes) if suspects is None else suspects)
+    search = CycleSearch(dependencies, processes, dependencies.suspects(processes) if suspects is None else suspects)
     found: list[str] = []
     for suffix in ("", "-process", "-realtime"):
         for kind in ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item"):
@@ -84,8 +84,8 @@ def cycles(
                 yield f"{kind}{suffix}", cycle
 
 
-class Search:
-    """The part of a graph that has cycles, and the searches in it."""
+class CycleSearch:
+    """Cycle searches over the subgraph of nodes that may lie on a cycle."""
 
     def __init__(self, dependencies: Dependencies, processes: Sequence[str], suspects: Sequence[int]) -> None:
         self.nodes = suspects
@@ -110,51 +110,54 @@ class Search:
                 last[process] = place
 
     def find(self, kind: str, suffix: str) -> Cycle | None:
-        """A short cycle of this kind; None if there is none.
+        """Return a short cycle of this kind, or None.
 
-        Whatever implies the kind is known not to exist, so that its edges need not be excluded.
+        The caller must have ruled out the kinds that imply this one, because the search does not exclude them.
         """
         edges = self.with_processes if suffix == "-process" else self.edges
         if suffix == "-realtime":
-            found = self._in_real_time(_layered(kind, edges, PATHS), kind)
+            found = self._find_realtime(_build_product(kind, edges, PATH_RULES), kind)
         elif kind == "G-single":
-            found = self._single(edges)
+            found = self._find_g_single(edges)
         else:
-            found = self._around(_layered(kind, edges, ROUND), NEEDED[kind])
+            found = self._find_with_edge(_build_product(kind, edges, CYCLE_RULES), NEEDED[kind])
         return tuple((self.nodes[source], self.nodes[target], name) for source, target, name in found) if found else None
 
-    def _around(self, layered: Layered, needed: int) -> list[Edge] | None:
-        """A cycle that has an edge of the kind that is needed."""
-        home = _homes(layered.successors)
+    def _find_with_edge(self, product: ProductGraph, needed: int) -> list[Edge] | None:
+        """Return a cycle that contains an edge of kind `needed`, or None."""
+        component_of = _component_ids(product.successors)
         wanted = [
             (source, edge >> SHIFT, needed)
-            for source, row in enumerate(layered.successors)
+            for source, row in enumerate(product.successors)
             for edge in row
-            if edge & KIND == needed and home[edge >> SHIFT] == home[source]
+            if edge & KIND == needed and component_of[edge >> SHIFT] == component_of[source]
         ]
-        return _shortest_around(layered, wanted)
+        return _shortest_cycle(product, wanted)
 
     # -- one `rw` edge ----------------------------------------------------------------------------------
 
-    def _single(self, edges: Successors) -> list[Edge] | None:
-        """A cycle with exactly one `rw` edge."""
-        whole = _homes(edges)
+    def _find_g_single(self, edges: Successors) -> list[Edge] | None:
+        """Return a cycle with exactly one `rw` edge, or None."""
+        whole = _component_ids(edges)
         wanted = [
             (source, edge >> SHIFT, RW)
             for source, row in enumerate(edges)
             for edge in row
             if edge & KIND == RW and whole[source] == whole[edge >> SHIFT]
         ]
-        quiet = Layered(1, [[edge for edge in row if edge & KIND != RW] for row in edges])
+        without_rw = ProductGraph(1, [[edge for edge in row if edge & KIND != RW] for row in edges])
         at_once = max(64, MEMORY // max(1, len(edges)))
-        closing = (one for begin in range(0, len(wanted), at_once) for one in _closing(wanted[begin : begin + at_once], quiet.successors))
-        return _shortest_around(quiet, closing)
+        closing = (one for begin in range(0, len(wanted), at_once) for one in _closing_edges(wanted[begin : begin + at_once], without_rw.successors))
+        return _shortest_cycle(without_rw, closing)
 
     # -- real time --------------------------------------------------------------------------------------
 
-    def _in_real_time(self, layered: Layered, kind: str) -> list[Edge] | None:
-        """A path from a transaction to one that had completed before it was invoked, and the edge that closes it."""
-        width, successors = layered.width, layered.successors
+    def _find_realtime(self, product: ProductGraph, kind: str) -> list[Edge] | None:
+        """Return a cycle that one real-time edge closes, or None.
+
+        The rest of the cycle is a path from a transaction to another that completed before the first was invoked.
+        """
+        width, successors = product.width, product.successors
         latest = [self.invoked[state // width] if state % width == 0 else -1 for state in range(len(successors))]
         for component in reversed(strong_components([[edge >> SHIFT for edge in row] for row in successors])):
             bound = max(latest[state] for state in component)
@@ -174,110 +177,113 @@ class Search:
                 continue
             if best is not None and (spent > EFFORT or len(best) == 2):
                 break
-            path, visited = _path(backwards, state, self._invoked_after(ended, width), None if best is None else len(best) - 2)
+            path, visited = _shortest_path(backwards, state, self._invoked_after(ended, width), None if best is None else len(best) - 2)
             spent += visited
             if path:
-                cycle = layered.below([(source, target, name) for target, source, name in reversed(path)])
+                cycle = product.project([(source, target, name) for target, source, name in reversed(path)])
                 cycle.append((cycle[-1][1], cycle[0][0], REALTIME))
-                if _simple(cycle):
+                if _is_simple(cycle):
                     best = cycle
         return best
 
     def _invoked_after(self, ended: int, width: int) -> Callable[[int], bool]:
-        """Whether a node of a layered graph is where a path may begin that leads to what ended then."""
+        """Return a predicate for product nodes in the initial state whose transaction was invoked after event `ended`."""
         return lambda state: state % width == 0 and self.invoked[state // width] > ended
 
 
-def _layered(kind: str, edges: Successors, rules: Mapping[str, Rule]) -> Layered:
-    """The edges that a cycle of this kind may have, with what must be remembered on the way."""
+def _build_product(kind: str, edges: Successors, rules: Mapping[str, Rule]) -> ProductGraph:
+    """Return the graph of edges that a cycle of this kind may use, combined with the kind's automaton from `rules`, if any."""
     if kind not in rules:
-        return Layered(1, [[edge for edge in row if edge & KIND in ALLOWED[kind]] for row in edges])
+        return ProductGraph(1, [[edge for edge in row if edge & KIND in ALLOWED[kind]] for row in edges])
     width, after = rules[kind]
     rows: Successors = []
     for row in edges:
         for memory in range(width):
             steps = ((edge, after(memory, edge & KIND)) for edge in row)
             rows.append([(width * (edge >> SHIFT) + then) << SHIFT | edge & KIND for edge, then in steps if then is not None])
-    return Layered(width, rows)
+    return ProductGraph(width, rows)
 
 
-def _once(memory: int, kind: int) -> int | None:
-    """Remembers whether there was an `rw` edge, and allows one only."""
+def _at_most_one_rw(memory: int, kind: int) -> int | None:
+    """Return the next state of the automaton that allows at most one `rw` edge."""
     return memory if kind != RW else 1 if memory == 0 else None
 
 
-def _some(memory: int, kind: int) -> int | None:
-    """Remembers whether there was an `rw` edge."""
+def _any_rw(memory: int, kind: int) -> int | None:
+    """Return the next state of the automaton that records whether an `rw` edge occurred."""
     return 1 if kind == RW else memory
 
 
-def _apart(memory: int, kind: int) -> int | None:
-    """Remembers whether the last edge was `rw`, and allows none after it; a junction belongs to the edge that leads into it."""
+def _no_adjacent_rw(memory: int, kind: int) -> int | None:
+    """Return the next state of the automaton that rejects adjacent `rw` edges.  An edge out of a junction keeps the state."""
     if kind == RW:
         return None if memory == 1 else 1
     return memory if kind == FREE else 0
 
 
-def _some_apart(memory: int, kind: int) -> int | None:
-    """The same, and 2 instead of 0 once there was one."""
-    then = _apart(memory, kind)
+def _any_nonadjacent_rw(memory: int, kind: int) -> int | None:
+    """Step like `_no_adjacent_rw`, but use state 2 instead of 0 once an `rw` edge has occurred."""
+    then = _no_adjacent_rw(memory, kind)
     return 2 if memory and then == 0 else then
 
 
 Rule: TypeAlias = tuple[int, Callable[[int, int], int | None]]
-"""How many things there are to remember, 0 in the beginning, and how an edge changes what is; None: it is not allowed."""
+"""An automaton over edge kinds: the number of states and the transition function.  It starts in state 0, and None rejects an edge."""
 
-ROUND: Mapping[str, Rule] = {"G-nonadjacent": (2, _apart)}
+CYCLE_RULES: Mapping[str, Rule] = {"G-nonadjacent": (2, _no_adjacent_rw)}
 
-PATHS: Mapping[str, Rule] = {"G-single": (2, _once), "G-nonadjacent": (3, _some_apart), "G2-item": (2, _some)}
+PATH_RULES: Mapping[str, Rule] = {"G-single": (2, _at_most_one_rw), "G-nonadjacent": (3, _any_nonadjacent_rw), "G2-item": (2, _any_rw)}
 
 
-def _homes(successors: Successors) -> list[int]:
-    """For each node the number of its strong component; components that no edge leaves come first."""
-    home = [0] * len(successors)
+def _component_ids(successors: Successors) -> list[int]:
+    """Return the index of each node's strongly connected component, numbered in reverse topological order."""
+    component_of = [0] * len(successors)
     for number, component in enumerate(strong_components([[edge >> SHIFT for edge in row] for row in successors])):
         for node in component:
-            home[node] = number
-    return home
+            component_of[node] = number
+    return component_of
 
 
-def _closing(wanted: Sequence[Edge], quiet: Successors) -> Iterator[Edge]:
-    """Those edges whose target reaches their source.  All at once: one bit for each, passed on in topological order."""
-    components = strong_components([[edge >> SHIFT for edge in row] for row in quiet])
-    home = [0] * len(quiet)
+def _closing_edges(wanted: Sequence[Edge], without_rw: Successors) -> Iterator[Edge]:
+    """Yield the edges in `wanted` whose target reaches their source, by propagating one bit per edge in topological order."""
+    components = strong_components([[edge >> SHIFT for edge in row] for row in without_rw])
+    component_of = [0] * len(without_rw)
     for number, component in enumerate(components):
         for node in component:
-            home[node] = number
+            component_of[node] = number
     arrived = [0] * len(components)
     for bit, (_source, target, _kind) in enumerate(wanted):
-        arrived[home[target]] |= 1 << bit
+        arrived[component_of[target]] |= 1 << bit
     for number in reversed(range(len(components))):
         if arrived[number]:
             for node in components[number]:
-                for edge in quiet[node]:
-                    arrived[home[edge >> SHIFT]] |= arrived[number]
-    return (one for bit, one in enumerate(wanted) if arrived[home[one[0]]] >> bit & 1)
+                for edge in without_rw[node]:
+                    arrived[component_of[edge >> SHIFT]] |= arrived[number]
+    return (one for bit, one in enumerate(wanted) if arrived[component_of[one[0]]] >> bit & 1)
 
 
-def _shortest_around(layered: Layered, wanted: Iterable[Edge]) -> list[Edge] | None:
-    """The shortest cycle through any of these edges, as far as the effort goes; it meets no node twice."""
+def _shortest_cycle(product: ProductGraph, wanted: Iterable[Edge]) -> list[Edge] | None:
+    """Return the shortest simple cycle through any edge in `wanted` that is found within `EFFORT`, or None."""
     best: list[Edge] | None = None
     spent = 0
     for source, target, kind in wanted:
         if best is not None and (spent > EFFORT or len(best) == 2):
             break
-        path, visited = _path(layered.successors, target, partial(eq, source), None if best is None else len(best) - 2)
+        path, visited = _shortest_path(product.successors, target, partial(eq, source), None if best is None else len(best) - 2)
         spent += visited
         if path:
-            cycle = layered.below([(source, target, kind), *path])
-            if _simple(cycle):
+            cycle = product.project([(source, target, kind), *path])
+            if _is_simple(cycle):
                 best = cycle
     return best
 
 
-def _path(successors: Successors, start: int, reached: Callable[[int], bool], longest: int | None) -> tuple[list[Edge], int]:
-    """The shortest path from `start`, of at most so many edges (empty: there is none), and how many nodes were visited."""
-    came: dict[int, tuple[int, int]] = {start: (start, 0)}
+def _shortest_path(successors: Successors, start: int, reached: Callable[[int], bool], longest: int | None) -> tuple[list[Edge], int]:
+    """Return the shortest path from `start` to a node that satisfies `reached`, and the number of nodes visited.
+
+    The path has at most `longest` edges.  It is empty if there is none.
+    """
+    parents: dict[int, tuple[int, int]] = {start: (start, 0)}
     level, length = [start], 0
     while level and (longest is None or length < longest):
         length += 1
@@ -285,23 +291,23 @@ def _path(successors: Successors, start: int, reached: Callable[[int], bool], lo
         for node in level:
             for edge in successors[node]:
                 other = edge >> SHIFT
-                if other not in came:
-                    came[other] = (node, edge & KIND)
+                if other not in parents:
+                    parents[other] = (node, edge & KIND)
                     if reached(other):
-                        return _traced(came, start, other), len(came)
+                        return _trace_back(parents, start, other), len(parents)
                     following.append(other)
         level = following
-    return [], len(came)
+    return [], len(parents)
 
 
-def _traced(came: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+def _trace_back(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
     path = []
     while end != start:
-        before, kind = came[end]
+        before, kind = parents[end]
         path.append((before, end, kind))
         end = before
     return path[::-1]
 
 
-def _simple(cycle: Sequence[Edge]) -> bool:
+def _is_simple(cycle: Sequence[Edge]) -> bool:
     return len({source for source, _target, _kind in cycle}) == len(cycle)

@@ -1,21 +1,26 @@
-"""The dependency graph of transactions, and whether it has a cycle at all.
+"""The dependency graph of transactions, with a fast test for any cycle.
 
-Edges are Adya's (1999): `ww` from a writer to the writer of the next version, `wr` from a writer to who read its version, `rw`
-(an anti-dependency) from a reader to the writer of the next version.  A history is serializable if and only if some version
-order gives a graph without cycles, strictly so if the order of real time can be added.
+The edges are Adya's (1999):
 
-**Real time needs no edges.**  It is an interval order, and so of several real-time edges in a cycle one is enough: were every path of
-dependencies from A to B such that A was invoked before B completed, then going round the cycle would go forward in time for ever.
-So there is a cycle with real-time edges if and only if some path of dependencies leads from A to a B that had completed before A was
-invoked.  One topological pass that carries along the latest invocation among all ancestors finds it.  The dependencies
-of the smaller cycle are part of the larger, so that nothing is lost for telling the kinds of cycles apart either.  A
-process's order is part of real time, and only matters once something was found; it is no interval order, so there a cycle may need
-several of its edges.
+- `ww` leads from a version's writer to the writer of the next version.
+- `wr` leads from a version's writer to its readers.
+- `rw`, an anti-dependency, leads from a version's readers to the writer of the next version.
 
-Where many readers of a version meet many possible next writers, a **junction** stands between them, so that edges stay linear in the
-number of micro-operations: into it leads an `rw` edge, out of it one that counts for nothing.
+A history is serializable if and only if some version order gives an acyclic graph.  It is strictly serializable if the graph stays acyclic
+with real-time order added.
 
-An edge is kept as `target << 3 | kind` in the list of its source.  Cost: linear in transactions and edges.
+Real time needs no stored edges.  It is an interval order, so a cycle with several real-time edges can be reduced to a cycle with one.  Such
+a cycle exists if and only if a dependency path leads from A to a B that completed before A was invoked.  One topological pass finds that
+path by propagating the latest invocation among each node's ancestors.  The reduced cycle uses a subset of the original dependencies, so
+classification loses nothing.
+
+Process order is a subset of real-time order, so it matters only once a cycle is found.  It is not an interval order, so a cycle may need
+several process edges.
+
+If a version has many readers and many possible next writers, a *junction* node connects them.  This keeps the number of edges linear in the
+micro-operations.  `rw` edges lead into a junction and neutral (`FREE`) edges lead out.
+
+An edge is stored as `target << 3 | kind` in its source's list.  Cost: linear in transactions and edges.
 """
 
 from __future__ import annotations
@@ -31,21 +36,21 @@ __all__ = ["FREE", "KIND", "KINDS", "NEVER", "PROCESS", "REALTIME", "RW", "SHIFT
 WW, WR, RW, FREE, PROCESS, REALTIME = range(6)
 
 KINDS = ("ww", "wr", "rw", "", "process", "realtime")
-"""How the kinds of edges are called."""
+"""The name of each edge kind."""
 
 SHIFT, KIND = 3, 7
 
 NEVER = 1 << 62
-"""When a transaction completed that nobody saw complete."""
+"""The completion index of a transaction whose outcome is unknown."""
 
 Successors: TypeAlias = list[list[int]]
-"""For each node its edges."""
+"""An adjacency list of packed edges."""
 
 
 class Dependencies:
-    """Edges between transactions 0 to n - 1, and junctions from n upwards.
+    """The dependency graph.  Nodes 0 to n - 1 are transactions, and higher nodes are junctions.
 
-    `invoked` and `completed` are event indices.
+    `invoked` and `completed` hold event indices.
     """
 
     def __init__(self, invoked: Sequence[int], completed: Sequence[int]) -> None:
@@ -58,13 +63,13 @@ class Dependencies:
         """The key of each junction."""
 
     def add(self, source: int, target: int, kind: int) -> None:
-        """One edge; none from a transaction to itself."""
+        """Add an edge.  Ignore self-loops."""
         if source != target:
             self.successors[source].append(target << SHIFT | kind)
             self.incoming[target] += 1
 
     def add_anti_dependencies(self, key: Value, readers: Iterable[int], writers: Iterable[int]) -> None:
-        """`rw` edges from each reader of a version to each possible writer of the next, except to itself."""
+        """Add `rw` edges from each reader of a version to each possible writer of the next version, except self-loops."""
         sources, targets = [*dict.fromkeys(readers)], [*dict.fromkeys(writers)]
         if len(sources) * len(targets) <= 2 * (len(sources) + len(targets)):
             for source in sources:
@@ -74,15 +79,15 @@ class Dependencies:
         written = set(targets)
         both = [source for source in sources if source in written]
         updating = set(both)
-        self._join(key, sources, [target for target in targets if target not in updating])
-        self._join(key, [source for source in sources if source not in updating], both)
-        # Each of several updates of one version must come before the others; that each and the first must come before one
-        # another says so in pairs, which are the shortest cycles there are.  The update is lost in any case.
+        self._add_junction(key, sources, [target for target in targets if target not in updating])
+        self._add_junction(key, [source for source in sources if source not in updating], both)
+        # Transactions that both read and overwrote this version all conflict, which is a lost update.  Linking each with the first in both
+        # directions gives the shortest cycles with linearly many edges.
         for source in both[1:]:
             self.add(source, both[0], RW)
             self.add(both[0], source, RW)
 
-    def _join(self, key: Value, sources: list[int], targets: list[int]) -> None:
+    def _add_junction(self, key: Value, sources: list[int], targets: list[int]) -> None:
         if not sources or not targets:
             return
         junction = len(self.successors)
@@ -97,7 +102,7 @@ class Dependencies:
             self.add(junction, target, FREE)
 
     def consistent(self) -> bool:
-        """True if there is no cycle, be it of dependencies alone or with the order of processes or real time."""
+        """Return True if the graph is acyclic, even with process order and real-time order added."""
         incoming = self.incoming.copy()
         latest = self.invoked.copy()
         completed, successors = self.completed, self.successors
@@ -117,23 +122,22 @@ class Dependencies:
         return len(ready) == len(successors)
 
     def suspects(self, processes: Sequence[str]) -> list[int]:
-        """Every node that a cycle may need, in order; `processes` says whose each transaction is.
+        """Return the sorted nodes that may lie on a cycle.  `processes` gives the process of each transaction.
 
-        Those are the nodes on cycles of dependencies and the order of processes, which may need several edges of the latter,
-        and on paths from a transaction to one that had completed before it was invoked.  Cost: linear; some times that of `consistent`
-        where much is wrong, since only what may be on such a path is looked at twice.
+        The result covers cycles of dependency and process edges, and paths from a transaction to one that completed before it was invoked.
+        Cost: linear, and a few times that of `consistent` if there are many anomalies.
         """
-        following = _following(processes, len(self.successors))
-        latest = self.invoked.copy()  # the latest invocation among all from which a path leads here
-        order, tangled = self._in_order(following, latest)
+        following = _next_in_process(processes, len(self.successors))
+        latest = self.invoked.copy()  # per node: the latest invocation among its ancestors
+        order, components = self._sort_topologically(following, latest)
         completed, successors = self.completed, self.successors
         late = [node for node, bound in enumerate(latest) if bound > completed[node]]
-        # Along a path `latest` never falls, so one that ends there keeps between these.
+        # `latest` never decreases along a path, so a path that ends at a late node stays within these bounds.
         lowest = min((completed[node] for node in late), default=NEVER)
         highest = max((latest[node] for node in late), default=-1)
-        earliest: dict[int, int] = {}  # the earliest completion among all to which a path leads from here, where it may matter
+        earliest: dict[int, int] = {}  # per node within the bounds: the earliest completion among its descendants
         found: list[int] = []
-        for component in reversed([*((node,) for node in order if lowest < latest[node] <= highest), *tangled]):
+        for component in reversed([*((node,) for node in order if lowest < latest[node] <= highest), *components]):
             bound = latest[component[0]]
             least = min(completed[node] for node in component)
             for node in component:
@@ -145,10 +149,10 @@ class Dependencies:
                 found += component
         return sorted(found)
 
-    def _in_order(self, following: Sequence[int], latest: list[int]) -> tuple[list[int], list[tuple[int, ...]]]:
-        """The nodes in topological order up to the first cycles, and from there on strong components, `following` being edges too.
+    def _sort_topologically(self, following: Sequence[int], latest: list[int]) -> tuple[list[int], list[tuple[int, ...]]]:
+        """Sort topologically, treating `following` as extra edges.  Return the sorted nodes, and the components of the remaining nodes.
 
-        Raises `latest` to that of all ancestors.
+        Also raise each entry of `latest` to the maximum over the node's ancestors.
         """
         successors = self.successors
         incoming = self.incoming.copy()
@@ -172,25 +176,25 @@ class Dependencies:
                 incoming[target] -= 1
                 if not incoming[target]:
                     ready.append(target)
-        # What is left lies on cycles, or behind them.
+        # The remaining nodes lie on cycles or downstream of them.
         rest = [node for node, count in enumerate(incoming) if count]
         places = {node: place for place, node in enumerate(rest)}
         plain = [[places[edge >> SHIFT] for edge in successors[node]] for node in rest]
         for place, node in enumerate(rest):
             if following[node] >= 0:
                 plain[place].append(places[following[node]])
-        tangled = [tuple(rest[place] for place in component) for component in reversed(strong_components(plain))]
-        for component in tangled:
+        components = [tuple(rest[place] for place in component) for component in reversed(strong_components(plain))]
+        for component in components:
             bound = max(latest[node] for node in component)
             for node in component:
                 latest[node] = bound
                 for target in plain[places[node]]:
                     latest[rest[target]] = max(latest[rest[target]], bound)
-        return ready, tangled
+        return ready, components
 
 
-def _following(processes: Sequence[str], size: int) -> list[int]:
-    """For each node the transaction that its process ran next, -1 if there is none."""
+def _next_in_process(processes: Sequence[str], size: int) -> list[int]:
+    """Return, for each node, the next transaction of the same process, or -1."""
     found = [-1] * size
     last: dict[str, int] = {}
     for node, process in enumerate(processes):

@@ -1,4 +1,4 @@
-"""A cycle of transactions in words: for each of them the reason why it must come before the next, and what shows it."""
+"""Explain a cycle of transactions: why each one must precede the next, and which read proves it."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from .explain_transactions import Places, in_history, legend, mentioned
 
 __all__ = ["MOST", "explained", "in_time", "in_words", "reasons", "summary"]
 
-TOLD = 20
-"""How many transactions of a cycle are told of; few cycles are that long."""
+MAX_CYCLE_SHOWN = 20
+"""The maximum number of transactions shown for a cycle.  Few cycles are this long."""
 
 MOST = 60
-"""How many are told of that have no order and no cycle that shows it."""
+"""The maximum number of transactions shown for an anomaly that is not a single cycle."""
 
 
 def in_words(kind: str, cycle: Cycle, operations: Sequence[Operation], why: Callable[[int, int, int], Why]) -> Anomaly:
-    """A cycle over the numbers of these operations, and of junctions beyond them.
+    """Build the `Anomaly` for `cycle`, whose nodes are indices into `operations` or junctions.
 
-    `why` says it of a dependency (source, target, kind); the orders of processes and of real time speak for themselves.
+    `why(source, target, kind)` explains a dependency edge.  Process and real-time edges are explained here.
     """
     steps: list[Step] = []
     witnesses: list[int] = []
@@ -31,39 +31,48 @@ def in_words(kind: str, cycle: Cycle, operations: Sequence[Operation], why: Call
         one, other = operations[source], operations[target]
         reason = Why(in_time(one, other, name)) if name in (PROCESS, REALTIME) else why(source, target, name)
         steps.append(Step(one.id, other.id, KINDS[name], reason.said, reason.key))
-        witnesses += reason.witnesses if len(steps) <= TOLD else ()
-    lines = reasons(steps[:TOLD])
-    if len(steps) > TOLD:
-        lines.append(f"and so on, through {len(steps) - TOLD} transactions more, back to T{steps[0].before}")
+        witnesses += reason.witnesses if len(steps) <= MAX_CYCLE_SHOWN else ()
+    lines = reasons(steps[:MAX_CYCLE_SHOWN])
+    if len(steps) > MAX_CYCLE_SHOWN:
+        lines.append(f"and so on, through {len(steps) - MAX_CYCLE_SHOWN} transactions more, back to T{steps[0].before}")
     return Anomaly(kind, tuple(lines), tuple(step.before for step in steps), tuple(steps), tuple(witnesses))
 
 
 def reasons(steps: Iterable[Step]) -> list[str]:
-    """A line on each edge: its kind, and why it is there."""
-    told = [*steps]
-    width = max((len(step.kind) for step in told), default=0)
-    return [f"{step.kind.ljust(width)}  {step.why}" for step in told]
+    """Return one line per edge, with its kind and its justification."""
+    listed = [*steps]
+    width = max((len(step.kind) for step in listed), default=0)
+    return [f"{step.kind.ljust(width)}  {step.why}" for step in listed]
 
 
 def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places = in_history) -> list[str]:
-    """An anomaly of these operations as people are told it: who the transactions are, and what is wrong with them."""
-    chosen = anomaly.operations[: TOLD if len(anomaly.steps) > TOLD else MOST]
+    """Return the full explanation of an anomaly, as lines of text.
+
+    Args:
+        anomaly: The anomaly to explain.
+        operations: The history in which it was found.
+        places: A function that describes where operations are, for example by line number.
+
+    Returns:
+        One line per transaction, followed by the reasoning.
+    """
+    chosen = anomaly.operations[: MAX_CYCLE_SHOWN if len(anomaly.steps) > MAX_CYCLE_SHOWN else MOST]
     wanted = {*chosen, *anomaly.witnesses}
     known = {one.id: one for one in operations if one.id in wanted}
     where = dict(zip(known, places([*known.values()]), strict=True))
     lines = legend([known[identity] for identity in chosen], [where.pop(identity) for identity in chosen])
     lines += mentioned(anomaly.lines, where)
-    return [*lines, _around(anomaly.steps)] if anomaly.steps else lines
+    return [*lines, _conclusion(anomaly.steps)] if anomaly.steps else lines
 
 
-def _around(steps: Sequence[Step]) -> str:
+def _conclusion(steps: Sequence[Step]) -> str:
     names = [f"T{step.before}" for step in steps]
-    names = names if len(names) <= TOLD else [*names[:TOLD], "..."]
+    names = names if len(names) <= MAX_CYCLE_SHOWN else [*names[:MAX_CYCLE_SHOWN], "..."]
     return f"So the order would be {', '.join(names)} and then {names[0]} again, which cannot be."
 
 
 def summary(anomaly: Anomaly) -> str:
-    """An anomaly in one sentence."""
+    """Return a one-sentence summary of an anomaly."""
     if not anomaly.steps:
         return anomaly.lines[0]
     if len(anomaly.steps) == 2:
@@ -73,13 +82,13 @@ def summary(anomaly: Anomaly) -> str:
 
 
 def _without_junctions(cycle: Cycle, count: int) -> Cycle:
-    """The cycle with each pair of edges through a junction as the one that it stands for."""
+    """Return `cycle` with each pair of edges through a junction merged into one edge."""
     through = {source: target for source, target, kind in cycle if kind == FREE}
     return tuple((source, target if target < count else through[target], kind) for source, target, kind in cycle if kind != FREE)
 
 
 def in_time(one: Operation, other: Operation, kind: int) -> str:
-    """Why one transaction came before another by the order of a process or by real time."""
+    """Return the sentence that justifies a process or real-time edge from `one` to `other`."""
     if kind == PROCESS:
         return f"T{one.id} ran before T{other.id} in {one.who}"
     ended, began = f"event {one.completed}", f"event {other.invoked}"

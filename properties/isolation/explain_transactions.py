@@ -1,9 +1,9 @@
-"""Who the transactions of an explanation are: each with its process, its place in the history, all that it did, and how it ended.
+"""Format the transactions of an explanation: process, position in the history, micro-operations and outcome.
 
-Sentences call them by the ids of their operations, `T7`, which nobody finds in a file; so an explanation begins with these lines.  Where
-an operation stands is looked up only here, for the few that are told, by whoever knows what the history was read from (`Places`).
+Explanations name a transaction by its operation id, such as `T7`.  History files do not contain these ids, so an explanation starts with a
+legend.  A `Places` function looks up positions, and only for the few transactions shown.
 
-Values look as recorders write them: `x`, `[1 2]`, and texts in quotes only where they could be taken for something else.
+Values are printed as in recorded histories: `x`, `[1 2]`.  A string is quoted only if it could be mistaken for something else.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ __all__ = ["READ", "Places", "deeds", "in_history", "introduced", "legend", "men
 READ = "r"
 
 SHOWN = 6
-"""How many elements of a long list are shown."""
+"""The number of elements shown of a long list."""
 
 LONGEST = 60
-"""How long errors, and texts without quotes, may be."""
+"""The maximum length of an error message or an unquoted string, in characters."""
 
 WORD = re.compile(r"(?!(?:None|True|False|nil|T\d+)\Z)[^\W\d][\w./:-]*")
-"""A text that needs no quotes: it is no number, no other value and no transaction."""
+"""Matches a string that needs no quotes, because it does not look like a number, a literal or a transaction name."""
 
 NAME = re.compile(r"(?<![\w'])T\d+\b")
 
@@ -35,12 +35,15 @@ OUTCOMES = {OK: "ok", FAIL: "failed", INFO: "outcome unknown"}
 
 
 def in_history(operations: Sequence[Operation]) -> list[str]:
-    """The places of operations of which nobody knows a file: the events with which they began."""
+    """Return the position of each operation as `event N`, where N is the index of its invocation.
+
+    This is the default for histories that were not read from a file.
+    """
     return [f"event {operation.invoked}" for operation in operations]
 
 
 def shown(value: Value, *items: Value) -> str:
-    """A value in a sentence: of a long list the part that holds these items, or else its end."""
+    """Format a value for a sentence.  Shorten a long list to the part that contains `items`, or else to its end."""
     if isinstance(value, str) and len(value) <= LONGEST and WORD.fullmatch(value):
         return value
     if type(value) is not tuple:
@@ -55,11 +58,14 @@ def shown(value: Value, *items: Value) -> str:
 
 
 def deeds(operation: Operation) -> list[str]:
-    """What a transaction did, as far as that is known: `append 3 to x`, `read y = [1 2]`; nothing if it is none."""
+    """Return a phrase for each micro-operation of a transaction, such as `append 3 to x` or `read y = [1 2]`.
+
+    Reads have no value if the result is unknown.  The list is empty if the operation is not a transaction.
+    """
     known = operation.outcome is OK and isinstance(operation.result, tuple)
-    told = operation.result if known else operation.argument
+    parts = operation.result if known else operation.argument
     found = []
-    for part in told if isinstance(told, tuple) else ():
+    for part in parts if isinstance(parts, tuple) else ():
         if not isinstance(part, tuple) or len(part) != 3:
             return []
         function, key, value = part
@@ -73,28 +79,28 @@ def deeds(operation: Operation) -> list[str]:
 
 
 def named(operation: Operation, place: str) -> str:
-    """`T7 (process 1, line 12)`."""
+    """Return a transaction's name with its process and position, such as `T7 (process 1, line 12)`."""
     return f"T{operation.id} ({operation.who}, {place})"
 
 
 def mentioned(lines: Iterable[str], places: Mapping[int, str]) -> list[str]:
-    """Sentences in which operations that no line has told of have their place behind them where they are first named: `T9 (line 12)`."""
+    """Add the position after the first mention of each transaction in `places`, as in `T9 (line 12)`."""
     left = {f"T{identity}": place for identity, place in places.items()}
 
-    def placed(match: re.Match[str]) -> str:
+    def add_place(match: re.Match[str]) -> str:
         place = left.pop(match[0], "")
         return f"{match[0]} ({place})" if place else match[0]
 
-    return [NAME.sub(placed, line) for line in lines]
+    return [NAME.sub(add_place, line) for line in lines]
 
 
 def legend(chosen: Sequence[Operation], places: Iterable[str]) -> list[str]:
-    """A line on each of these transactions, which stand there."""
+    """Return one legend line for each transaction in `chosen`.  `places` gives their positions."""
     return [introduced(named(one, place), one, deeds(one)) for one, place in zip(chosen, places, strict=True)]
 
 
 def introduced(name: str, operation: Operation, did: Sequence[str]) -> str:
-    """`T7 (process 1, line 12): append 3 to x, read y = [1 2] -> ok`."""
+    """Return a legend line such as `T7 (process 1, line 12): append 3 to x, read y = [1 2] -> ok`."""
     error = operation.error or ""
     why = f" ({error if len(error) <= LONGEST else f'{error[:LONGEST]}...'})" if error else ""
     return f"{name}: {', '.join(did) or 'nothing'} -> {OUTCOMES[operation.outcome]}{why}"

@@ -1,22 +1,22 @@
-"""Orders of versions that nobody read, and that consistent view forces all the same.
+"""Infer version orders that no read reveals but that consistent view forces.
 
-Two transactions wrote a key, and no read shows who came first.  If one order would make a cycle with at most one `rw` edge, it is the
-other, wherever such cycles are forbidden: in consistent view and all that implies it, and in repeatable read, which forbids more.  So
+Suppose that two transactions wrote a key and no read shows their order.  Consistent view, repeatable read and all stronger levels forbid
+cycles with at most one `rw` edge.  If one order would create such a cycle, the other order must hold:
 
-- if T read something that U overwrote (`rw` from T to U), and both wrote some key, T came first there: U before T would be
-  G-single, as T's version would follow U's.  A database that promises snapshots calls this first committer wins;
-- if R read `x` from A, and anything from B, which wrote `x` too, B came first there: A before B would mean that R, which saw B, read what B
-  had overwritten, again G-single;
-- who read a version that is now known to come before another did not see that one, so there are more `rw` edges.
+- If T has an `rw` edge to U and both wrote some key, T wrote that key first.  Otherwise there is a G-single cycle.  Snapshot databases call
+  this rule first-committer-wins.
+- If R read `x` from A and anything from B, and B also wrote `x`, B wrote `x` first.  Otherwise R saw B but read a version that B had
+  overwritten, which is also G-single.
+- Each new `ww` edge adds `rw` edges from the readers of the earlier version.
 
-Each edge is true in every order of versions that has no such cycle.  So a cycle that needs these edges shows that every order has a
-cycle: a G-single at least, whatever its own kind is, as the last alternative is one.  It rules out consistent view and what is
-stronger, and nothing that is weaker.
+These edges hold in every version order that has no such cycle.  A cycle that uses them therefore proves at best a G-single, even if it
+looks like G0 or G1c.  It cannot rule out a level weaker than consistent view.
 
-Deciding these levels where the order of versions is unknown is NP-complete (Papadimitriou 1979; Biswas & Enea 2019), so these rules do not
-find everything; snapshot isolation and what is stronger is decided by `strong.py`.
+The rules are incomplete, because deciding these levels with an unknown version order is NP-complete (Papadimitriou 1979; Biswas & Enea
+2019).  `strong.py` does the complete search.
 
-Cost: pairs of readers and writers of one version, and micro-operations times the transactions that one read from; at most `EFFORT` pairs.
+Cost: the pairs of readers and writers of each version, plus each transaction's micro-operations times the transactions that it read from.
+`EFFORT` limits the pairs.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ from .transactions import Transactions
 __all__ = ["Forced", "at_least_single"]
 
 EFFORT = 1_000_000
-"""How many pairs of transactions are looked at."""
+"""The maximum number of transaction pairs to examine."""
 
 
 def at_least_single(kind: str) -> str:
-    """What a cycle of this kind shows, if some of its edges only exist where no cycle has fewer than two `rw` edges."""
+    """Return the kind that a cycle with forced edges proves: G0 and G1c become G-single, and other kinds are unchanged."""
     graver = next((cycle for cycle in ("G0", "G1c") if kind.startswith(cycle)), None)
     return kind if graver is None else f"G-single{kind.removeprefix(graver)}"
 
 
-class Reason(NamedTuple):
-    """Why an edge is forced: `key` is what both wrote, and `reader` who shows it."""
+class Inference(NamedTuple):
+    """The cause of a forced edge: the rule applied, the key that both transactions wrote, and the transaction that proves it."""
 
     rule: str
     key: Value
@@ -52,33 +52,36 @@ class Reason(NamedTuple):
 
 
 class Forced:
-    """The forced edges of a history, put among its dependencies when this is made.  `reasons` says why, by source, target and kind."""
+    """The forced edges of a history.  The constructor adds them to the history's dependency graph.
+
+    `reasons` maps (source, target, kind) to the cause of each edge.
+    """
 
     def __init__(self, history: Transactions) -> None:
-        self.reasons: dict[tuple[int, int, int], Reason] = {}
+        self.reasons: dict[tuple[int, int, int], Inference] = {}
         self._history = history
         self._dependencies = history.dependencies
         count = history.dependencies.transactions
-        counting = [history.committed(number) for number in range(count)]
+        is_committed = [history.committed(number) for number in range(count)]
         nothing: dict[Value, None] = {}
-        self._writes = [history.written(number) if counts else nothing for number, counts in enumerate(counting)]
-        reads = [history.observed(number) if counts and history.operations[number].ok else [] for number, counts in enumerate(counting)]
+        self._writes = [history.written(number) if counts else nothing for number, counts in enumerate(is_committed)]
+        reads = [history.observed(number) if counts and history.operations[number].ok else [] for number, counts in enumerate(is_committed)]
         self._readers: dict[tuple[Value, int], list[int]] = {}
         for number, row in enumerate(reads):
             for key, writer in row:
                 self._readers.setdefault((key, writer), []).append(number)
         self._effort = EFFORT
-        self._fresh: list[tuple[int, int]] = []  # `rw` edges that nothing was concluded from yet
+        self._fresh: list[tuple[int, int]] = []  # new `rw` edges that are not processed yet
         for number, row in enumerate(reads):
-            self._see_all(number, row)
+            self._infer_from_reads(number, row)
         for number in range(count):
-            for other in self._overwriting(number):
-                self._overwritten(number, other)
+            for other in self._rw_targets(number):
+                self._infer_from_rw(number, other)
             while self._fresh:
-                self._overwritten(*self._fresh.pop())
+                self._infer_from_rw(*self._fresh.pop())
 
     def why(self, source: int, target: int, kind: int) -> Why | None:
-        """Why an edge is forced; None if it is not."""
+        """Return the explanation of a forced edge, or None if the edge is not forced."""
         reason = self.reasons.get((source, target, kind))
         if reason is None:
             return None
@@ -98,8 +101,8 @@ class Forced:
         said = f"{one} read {key} as {witness} left it, so {one} came before {other} as well"
         return Why(f"{before.said}; {said}", key, tuple(dict.fromkeys((*shows, *before.witnesses))))
 
-    def _see_all(self, reader: int, reads: list[tuple[Value, int]]) -> None:
-        """Of whom it reads anything, all is visible to it."""
+    def _infer_from_reads(self, reader: int, reads: list[tuple[Value, int]]) -> None:
+        """Apply the rule that a reader sees all writes of every transaction that it read from."""
         seen = dict.fromkeys(writer for _key, writer in reads if writer != BEGINNING)
         if len(seen) < 2:
             return
@@ -107,10 +110,10 @@ class Forced:
             for other in seen if writer != BEGINNING else ():
                 self._effort -= 1
                 if other != writer and key in self._writes[other]:
-                    self._put(other, writer, Reason("seen", key, reader))
+                    self._order_writes(other, writer, Inference("seen", key, reader))
 
-    def _overwriting(self, number: int) -> Iterator[int]:
-        """Who wrote the version after one that this one read."""
+    def _rw_targets(self, number: int) -> Iterator[int]:
+        """Yield the targets of the transaction's `rw` edges, following junctions."""
         successors, count = self._dependencies.successors, self._dependencies.transactions
         for edge in [edge for edge in successors[number] if edge & KIND == RW]:
             target = edge >> SHIFT
@@ -119,25 +122,25 @@ class Forced:
             else:
                 yield from [after >> SHIFT for after in successors[target]]
 
-    def _overwritten(self, number: int, other: int) -> None:
-        """An `rw` edge: the order of what both wrote."""
+    def _infer_from_rw(self, number: int, other: int) -> None:
+        """Given an `rw` edge from `number` to `other`, order their writes to each key that both wrote."""
         self._effort -= 1
         if self._effort > 0:
             mine, theirs = self._writes[number], self._writes[other]
             for key in mine if len(mine) < len(theirs) else theirs:
                 if key in mine and key in theirs:
-                    self._put(number, other, Reason("overwritten", key, number))
+                    self._order_writes(number, other, Inference("overwritten", key, number))
 
-    def _put(self, source: int, target: int, reason: Reason) -> None:
-        """`source` wrote a key before `target` did; so who read it then did not see what `target` wrote."""
+    def _order_writes(self, source: int, target: int, reason: Inference) -> None:
+        """Add a `ww` edge, and `rw` edges to `target` from the readers of the version that `source` wrote."""
         if not self._add(source, target, WW, reason):
             return
         for reader in self._readers.get((reason.key, source), ()):
-            if reader != target and self._add(reader, target, RW, Reason("left", reason.key, source)):
+            if reader != target and self._add(reader, target, RW, Inference("left", reason.key, source)):
                 self._fresh.append((reader, target))
 
-    def _add(self, source: int, target: int, kind: int, reason: Reason) -> bool:
-        """True if the edge is new."""
+    def _add(self, source: int, target: int, kind: int, reason: Inference) -> bool:
+        """Add an edge.  Return True if it is new."""
         if source == target or (source, target, kind) in self.reasons or target << SHIFT | kind in self._dependencies.successors[source]:
             return False
         self.reasons[source, target, kind] = reason

@@ -1,37 +1,32 @@
-"""Isolation levels, what each forbids, and what is left of them once something forbidden was found.
+"""Isolation levels, the anomalies that each forbids, and the implications between them.
 
-A level is defined by the phenomena that must not occur (Adya 1999, "Weak Consistency", chapters 3 and 4), so an anomaly rules out
-every level that forbids it, and with a level every stronger one.  What nobody found is no proof: a level *stands* if nothing that
-was found rules it out.
+A level is defined by the phenomena that it forbids (Adya 1999, "Weak Consistency", chapters 3 and 4).  An anomaly rules out every level
+that forbids it, and every stronger level.  A level is *standing* if no anomaly found rules it out, which does not prove that the database
+provides it.
 
-Most of the table is Adya's: PL-1 forbids G0, PL-2 G1, PL-2+ (consistent view) G-single, PL-2.99 (repeatable read) G2-item, PL-3
-all of G2.  The rest, with its reasons:
+Most of the table is Adya's.  PL-1 forbids G0, PL-2 forbids G1, PL-2+ (consistent view) forbids G-single, PL-2.99 (repeatable read) forbids
+G2-item, and PL-3 forbids G2.  The other entries have these reasons:
 
-- Snapshot isolation forbids every cycle in which no two read-write edges are adjacent (Cerone & Gotsman 2016), not only those with a
-  single one.  A read-write edge says that the reader's snapshot was taken before the writer's commit, any other edge that a commit
-  came before a snapshot; so each pair of them moves on in time, and cannot come round.  The same argument holds with the order of a
-  session or of real time among the other edges: strong session and strong snapshot isolation (Daudjee & Salem 2006).
-- A transaction that contradicts itself (`internal`) cannot be among those that read from one snapshot or hold their locks: it rules
-  out snapshot isolation, repeatable read and whatever is stronger (Cerone et al. 2015, axiom INT).  Consistent view too: who reads two
-  versions of others is in a cycle with one read-write edge, whichever came first, and who wrote something and reads something else misses
-  what he must see before all others' writes (Adya, section 3.1).  Under read committed two reads may well differ.
+- Snapshot isolation forbids every cycle without two adjacent `rw` edges (Cerone & Gotsman 2016).  An `rw` edge means that a snapshot
+  preceded a commit, and any other edge means that a commit preceded a snapshot.  Such a cycle would always advance in time.  Adding session
+  or real-time edges gives strong session and strong snapshot isolation (Daudjee & Salem 2006).
+- An `internal` anomaly cannot occur in a transaction that reads one snapshot or holds its locks.  It rules out snapshot isolation and
+  repeatable read (Cerone et al. 2015, axiom INT).  It also rules out consistent view: reading two external versions creates a cycle with
+  one `rw` edge, and a transaction must see its own writes (Adya, section 3.1).  Read committed allows two reads to differ.
 - A lost update rules out cursor stability (Adya; Bailis et al. 2014).
-- Lists know more than registers.  A dirty update carries an aborted append into a committed list; reads whose lists
-  contradict each other cannot all be of committed states; who reads what he will only write later reads from himself, a cycle
-  of one.  All three are filed under G1, as Kingsbury & Alvaro do (2020, "Elle").  An element that occurs twice, a value that nobody wrote
-  and versions that go in a circle fit no history in Adya's sense, so they rule out everything.
+- Dirty updates, incompatible list orders and future reads count as G1, following Kingsbury & Alvaro (2020, "Elle").  A dirty update carries
+  an aborted append into a committed list.  Incompatible lists cannot all be committed states.  A future read is a cycle of one transaction.
+- Duplicate elements, garbage reads and cyclic versions fit no history in Adya's model, so they rule out every level.
+- Parallel snapshot isolation forbids cycles with fewer than two `rw` edges, including session edges (Cerone & Gotsman 2016).  That is
+  G-single-process.
+- Monotonic atomic view, read atomic and causal consistency are defined in `weak.py`, not by these cycles.  The last two include session
+  order.  Plain serializability may reorder a session, so it implies neither.
 
-- Parallel snapshot isolation forbids cycles with fewer than two read-write edges, the order of sessions among the others (Cerone &
-  Gotsman 2016): G-single-process.
-- Monotonic atomic view, read atomicity and causal consistency are no matter of such cycles; `weak.py` says what they are.  The latter
-  two have the order of sessions in them, so plain serializability, which may put a session's transactions in any order, implies neither.
+The suffix `-process` adds process order to the dependencies, and `-realtime` adds real-time order.  These workloads have no predicate
+reads, so G2 and G2-item coincide, and G-single counts as G2-item.
 
-`-process` adds the order of operations within each process to the dependencies, `-realtime` the order of real time.  A read-write
-cycle here is always one of single items: these workloads have no predicates, so what distinguishes G2 from G2-item cannot occur.
-For the same reason G-single, defined with predicates in mind, counts as G2-item too.
-
-Other levels that have names are not listed, since their own phenomena are not searched for: update serializability and forward consistent
-view (Adya), monotonic snapshot reads, prefix consistency.
+Some named levels are omitted because their phenomena are not searched for: update serializability, forward consistent view, monotonic
+snapshot reads and prefix consistency.
 """
 
 from __future__ import annotations
@@ -63,7 +58,7 @@ LEVELS: Mapping[str, tuple[str, ...]] = {
     "strong-session-read-uncommitted": ("read-uncommitted",),
     "read-uncommitted": (),
 }
-"""Every level, strongest first, with those that it implies directly."""
+"""Every isolation level, strongest first, mapped to the levels that it directly implies."""
 
 FORBIDDEN: Mapping[str, tuple[str, ...]] = {
     "read-uncommitted": ("garbage-read", "duplicate-elements", "cyclic-versions", "G0"),
@@ -86,7 +81,7 @@ FORBIDDEN: Mapping[str, tuple[str, ...]] = {
     "strong-snapshot-isolation": ("G-nonadjacent-realtime",),
     "strict-serializable": ("G2-item-realtime",),
 }
-"""What each level forbids beyond the weaker ones; see `implied` for what else these anomalies follow from."""
+"""The anomalies that each level forbids in addition to those of weaker levels.  `implied` gives the implications between anomalies."""
 
 CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 
@@ -114,17 +109,17 @@ ANOMALIES: tuple[str, ...] = (
     "fractured-read",
     "causality-violation",
 )
-"""Every kind of anomaly, the gravest first, but for the last four: they are told where no cycle says more."""
+"""Every kind of anomaly, most severe first.  The last four are exceptions: they are reported only if no cycle explains more."""
 
 FOLLOWS: Mapping[str, tuple[str, ...]] = {"G0": ("G1c",), "G-single": ("G-nonadjacent",), "G-nonadjacent": ("G2-item",)}
-"""A cycle of the first kind is one of the others as well."""
+"""For each kind of cycle, the other kinds that it also counts as."""
 
 WEAKER: Mapping[str, tuple[str, ...]] = {
     "OTV": ("OTV-process",),
     "OTV-process": ("fractured-read",),
     "fractured-read": ("causality-violation",),
 }
-"""The same of the anomalies of `weak.py`: each level there sees all that the one before it does."""
+"""The implications between the anomalies of `weak.py`.  Each level there makes more writes visible than the previous one."""
 
 
 def _directly_implied(anomaly: str) -> list[str]:
@@ -137,9 +132,10 @@ def _directly_implied(anomaly: str) -> list[str]:
 
 
 def implied(anomalies: Iterable[str]) -> frozenset[str]:
-    """These anomalies and all that follow from them.
+    """Return `anomalies` together with all anomalies that they imply.
 
-    A process is a single thread, so its order is part of real time, and `G0` implies `G0-process` implies `G0-realtime`.
+    A process is single-threaded, so process order is part of real-time order.  `G0` therefore implies `G0-process`, which implies
+    `G0-realtime`.
     """
     found = [*anomalies]
     for anomaly in found:
@@ -148,34 +144,34 @@ def implied(anomalies: Iterable[str]) -> frozenset[str]:
 
 
 def ruled_out(anomalies: Iterable[str]) -> tuple[str, ...]:
-    """The levels that cannot hold where these anomalies were found, strongest first."""
+    """Return the levels that `anomalies` rule out, strongest first."""
     present = implied(anomalies)
     return tuple(level for level in LEVELS if not present.isdisjoint(_forbidden(level)))
 
 
 def strongest(anomalies: Iterable[str], unknown: Collection[str] = ()) -> tuple[str, ...]:
-    """The strongest levels that still stand: those that no other one that stands implies.  Of `unknown` ones nobody knows."""
+    """Return the strongest levels that `anomalies` do not rule out, excluding the `unknown` levels."""
     out = {*ruled_out(anomalies), *unknown}
     standing = [level for level in LEVELS if level not in out]
-    covered = {weaker for level in standing for weaker in _down_from(level)[1:]}
+    covered = {weaker for level in standing for weaker in _implied_levels(level)[1:]}
     return tuple(level for level in standing if level not in covered)
 
 
 def weakest(levels: Iterable[str]) -> tuple[str, ...]:
-    """Those of some levels that imply no other one of them."""
+    """Return the members of `levels` that imply no other member."""
     chosen = [*levels]
-    return tuple(level for level in chosen if not any(weaker in chosen for weaker in _down_from(level)[1:]))
+    return tuple(level for level in chosen if not any(weaker in chosen for weaker in _implied_levels(level)[1:]))
 
 
 @cache
 def _forbidden(level: str) -> frozenset[str]:
-    """What a level forbids, with what the weaker ones do."""
-    return frozenset(anomaly for weaker in _down_from(level) for anomaly in FORBIDDEN.get(weaker, ()))
+    """Return the anomalies that `level` or any weaker level forbids."""
+    return frozenset(anomaly for weaker in _implied_levels(level) for anomaly in FORBIDDEN.get(weaker, ()))
 
 
 @cache
-def _down_from(level: str) -> tuple[str, ...]:
-    """A level and all that it implies."""
+def _implied_levels(level: str) -> tuple[str, ...]:
+    """Return `level` followed by all levels that it implies."""
     found = [level]
     for one in found:
         found += [weaker for weaker in LEVELS[one] if weaker not in found]

@@ -1,21 +1,20 @@
-"""What a list-append history says of the order of versions, and so of transactions.
+"""Infer version orders and dependencies from a list-append history.
 
-Appends are unique, so a read tells all of the history of its key: which appends came before, and in which order.  The longest read
-of a key gives its version order, every other read must be a prefix of it, and one comparison of tuples says so; elements
-are looked at one by one only in the longest.  From this order come the edges (Kingsbury & Alvaro 2020):
+Appended elements are unique, so a read reveals the order of all earlier appends to its key.  The longest read of a key gives the version
+order.  Every other read must be a prefix of it, which takes one tuple comparison.  The order gives these edges (Kingsbury & Alvaro 2020):
 
 - `ww` from each writer to the writer of the next element,
 - `wr` from the writer of a read's last element to the reader,
-- `rw` from a reader to the writer of the element after the last that it read.
+- `rw` from a reader to the writer of the first element that it did not see.
 
-An append that committed and that nobody read comes after all that were: the longest read would show it otherwise.  So the writer of
-the last element precedes it, and who read the whole list did not see it.
+A committed append that was never read follows all elements that were read.  It gets a `ww` edge from the last known writer, and `rw` edges
+from the readers of the whole list.
 
-A read after an append of the same transaction shows that append at its end; the rest is what it read of others.  Where such a read has its
-own appends is not used, since a database may well keep appends to itself until the commit and add them wherever the
-list then ends: nothing weaker than snapshot isolation promises more.  If something stands after its own append, the database does not,
-and the order is what it shows.
-Where reads contradict each other, or an element occurs twice, only the common beginning orders anything.
+A transaction's own appends are stripped from the end of its reads.  A database may buffer them and add them wherever the list ends at
+commit time, which levels below snapshot isolation allow.  If another element follows the transaction's own append, the append was not
+buffered and the read is used as it is.
+
+If reads contradict each other or contain a duplicate, only their common prefix defines an order.
 
 Cost: linear in the micro-operations and, with a very small constant, in the elements read.
 """
@@ -41,52 +40,52 @@ APPEND = "append"
 List = tuple[Value, ...]
 
 
-class Log:
-    """All that is known of one key."""
+class ListKey:
+    """The appends and reads of one key, and its inferred version order."""
 
     __slots__ = ("appended", "appenders", "cut", "intermediate", "latest", "order", "readers", "row", "updates", "values")
 
     def __init__(self) -> None:
-        self.latest = -1  # the last transaction that touched it
+        self.latest = -1  # the last transaction that accessed the key
         self.appenders: dict[Value, int] = {}
         self.appended = 0
         self.readers: list[int] = []
-        self.values: list[List] = []  # what they read, without what they appended themselves before
-        self.updates: list[tuple[int, List]] = []  # who appended after reading, and what was read
-        self.intermediate: dict[Value, Value] = {}  # what its transaction appended more to, and what came next
+        self.values: list[List] = []  # each reader's list, without its own appends
+        self.updates: list[tuple[int, List]] = []  # transactions that read and then appended, with the list read
+        self.intermediate: dict[Value, Value] = {}  # from an element to the next one that its transaction appended
         self.order: List = ()
-        self.cut = 0  # so much of the order is certain
-        self.row: list[int | None] = []  # who appended each element of the order
+        self.cut = 0  # the length of the undisputed prefix of `order`
+        self.row: list[int | None] = []  # the writer of each element of `order`
 
 
 class Lists(Transactions):
-    """A list-append history.
+    """A parsed list-append history with its dependency graph.
 
     Raises:
-        SpecificationError: an operation is no such transaction.
-        AmbiguityError: a value that was read is appended to a key twice.
+        SpecificationError: An operation is not a list-append transaction.
+        AmbiguityError: A value that was read was appended to the same key twice.
     """
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         super().__init__("list-append", APPEND, operations)
-        self.logs: dict[Value, Log] = {}
+        self.logs: dict[Value, ListKey] = {}
         self._collect()
-        doubtful = [key for key, log in self.logs.items() if log.appended != len(log.appenders)]
-        # All orders before the first edge: they say which transactions without a known outcome committed.
+        with_duplicates = [key for key, log in self.logs.items() if log.appended != len(log.appenders)]
+        # Infer all orders before adding edges, because the orders show which transactions of unknown outcome committed.
         try:
-            if doubtful:
-                for key, written in self.refuse_ambiguous(doubtful).items():
-                    # Nobody read what occurs twice, so these are appends of their own.
+            if with_duplicates:
+                for key, written in self.refuse_ambiguous(with_duplicates).items():
+                    # The duplicated values were never read, so treat each as a distinct element.
                     log = self.logs[key]
                     log.appenders = {value: numbers[0] for value, numbers in written.items() if len(numbers) == 1}
                     again = ((value, number) for value, numbers in written.items() if len(numbers) > 1 for number in numbers)
                     log.appenders |= {Unread(value): number for value, number in again}
             for key, log in self.logs.items():
-                self._put_in_order(key, log)
+                self._infer_order(key, log)
         except TypeError as error:
             raise self.unhashable() or error from None
         for key, log in self.logs.items():
-            self._link(key, log)
+            self._add_edges(key, log)
             if log.updates:
                 self._find_lost_updates(key, log)
 
@@ -107,7 +106,7 @@ class Lists(Transactions):
                 raise self.malformed(operation) from None
 
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
-        """Take the micro-operations of a transaction that ended ok; True if they are malformed."""
+        """Record the micro-operations of an ok transaction.  Return True if they are malformed."""
         if told.__class__ is not tuple or asked.__class__ is not tuple:
             return True
         logs = self.logs
@@ -116,7 +115,7 @@ class Lists(Transactions):
             function, key, value = part
             log = logs.get(key)
             if log is None:
-                log = logs[key] = Log()
+                log = logs[key] = ListKey()
             first = log.latest != number
             if first:
                 log.latest = number
@@ -135,18 +134,18 @@ class Lists(Transactions):
                 log.readers.append(number)
                 log.values.append(value or ())
         for key in again:
-            self._look_inside(number, key, told)
+            self._check_internal(number, key, told)
         return False
 
     def _collect_appends(self, number: int, operation: Operation) -> None:
-        """Take the appends of a transaction whose reads are not known, or that has none."""
+        """Record the appends of a transaction that has no read results."""
         previous: dict[Value, Value] = {}
         asked: Any = operation.argument
         if asked.__class__ is not tuple:
             raise self.malformed(operation)
         for function, key, value in asked:
             if function == APPEND:
-                log = self.logs.setdefault(key, Log())
+                log = self.logs.setdefault(key, ListKey())
                 log.appenders[value] = number
                 log.appended += 1
                 if key in previous:
@@ -155,8 +154,8 @@ class Lists(Transactions):
             elif function != READ or operation.outcome is OK:
                 raise self.malformed(operation)
 
-    def _look_inside(self, number: int, key: Value, told: Any) -> None:
-        """Whether a transaction that touches a key several times agrees with itself, and what it read of others."""
+    def _check_internal(self, number: int, key: Value, told: Any) -> None:
+        """Check the internal consistency of a transaction that accesses `key` more than once, and record its external reads."""
         log = self.logs[key]
         known: List | None = None
         own: List = ()
@@ -194,8 +193,8 @@ class Lists(Transactions):
 
     # -- the order of each key --------------------------------------------------------------------------
 
-    def _put_in_order(self, key: Value, log: Log) -> None:
-        """Find the order of a key's elements, how much of it is certain, and what is wrong with what was read."""
+    def _infer_order(self, key: Value, log: ListKey) -> None:
+        """Infer the version order of `key` and its undisputed prefix, and report anomalous reads."""
         longest = max(log.values, key=len, default=())
         log.order = longest
         log.cut = len(longest)
@@ -204,27 +203,27 @@ class Lists(Transactions):
         if wrong:
             self._note_conflicts(key, log, wrong)
         if len(set(longest)) != len(longest):
-            log.cut = min(log.cut, _common(longest, tuple(dict.fromkeys(longest))))
+            log.cut = min(log.cut, _common_prefix_length(longest, tuple(dict.fromkeys(longest))))
             self._note_duplicates(key, self._first_reader(log, longest), longest)
         if None in log.row or not self.aborted.isdisjoint(log.row):
-            self._note_strangers(key, self._first_reader(log, longest), longest, log.row)
+            self._note_uncommitted_elements(key, self._first_reader(log, longest), longest, log.row)
         for reader, value in ((log.readers[place], log.values[place]) for place in wrong):
             row = [*map(log.appenders.get, value)]
             if len(set(value)) != len(value):
                 self._note_duplicates(key, reader, value)
             if None in row or not self.aborted.isdisjoint(row):
-                self._note_strangers(key, reader, value, row)
+                self._note_uncommitted_elements(key, reader, value, row)
             self.pending.difference_update(number for number in row if number is not None)
         if self.pending:
             self.pending.difference_update(number for number in log.row if number is not None)
         if log.intermediate:
             self._note_intermediate_reads(key, log)
 
-    def _note_conflicts(self, key: Value, log: Log, wrong: list[int]) -> None:
+    def _note_conflicts(self, key: Value, log: ListKey, wrong: list[int]) -> None:
         witness = self._first_reader(log, log.order)
         for place in wrong:
             value, reader = log.values[place], log.readers[place]
-            common = _common(value, log.order)
+            common = _common_prefix_length(value, log.order)
             log.cut = min(log.cut, common)
             if len(set(value)) == len(value):
                 told = "{0} read a list {key} that begins with {one}, and {1} one that begins with {other}"
@@ -232,12 +231,12 @@ class Lists(Transactions):
                 self.note("incompatible-order", [witness, reader], told, key=key, one=one, other=other)
 
     def _note_duplicates(self, key: Value, reader: int, value: List) -> None:
-        twice = _common(value, tuple(dict.fromkeys(value)))
+        twice = _common_prefix_length(value, tuple(dict.fromkeys(value)))
         told = "{0} read a list {key} that begins with {read}, with {item} in it more than once"
         self.note("duplicate-elements", [reader], told, key=key, read=value[: twice + 1], item=value[twice])
 
-    def _note_strangers(self, key: Value, reader: int, value: List, row: list[int | None]) -> None:
-        """Elements that nobody appended, or whose append was aborted."""
+    def _note_uncommitted_elements(self, key: Value, reader: int, value: List, row: list[int | None]) -> None:
+        """Report garbage reads, aborted reads (G1a) and dirty updates among the elements of `value`."""
         last = max((place for place, writer in enumerate(row) if writer is not None and writer not in self.aborted), default=-1)
         for place, (item, writer) in enumerate(zip(value, row, strict=True)):
             if writer is None:
@@ -251,7 +250,7 @@ class Lists(Transactions):
                     told = "{2} appended to {key} after {item}, which {1} had appended, and that failed: {0} read {key} = {read}"
                     self.note("dirty-update", [reader, writer, later], told, key=key, read=value, item=item)
 
-    def _note_intermediate_reads(self, key: Value, log: Log) -> None:
+    def _note_intermediate_reads(self, key: Value, log: ListKey) -> None:
         for reader, value in zip(log.readers, log.values, strict=True):
             if value and value[-1] in log.intermediate and log.appenders[value[-1]] != reader:
                 told = "{1} read {key} = {read}, but {0} appended more to it after {item}"
@@ -263,10 +262,10 @@ class Lists(Transactions):
                 reader = self._first_reader(log, log.order)
                 self.note("incompatible-order", [log.appenders[item], reader], told, key=key, read=log.order, item=item, later=later)
 
-    def _first_reader(self, log: Log, value: List) -> int:
+    def _first_reader(self, log: ListKey, value: List) -> int:
         return next(number for number, read in zip(log.readers, log.values, strict=True) if read == value)
 
-    def _find_lost_updates(self, key: Value, log: Log) -> None:
+    def _find_lost_updates(self, key: Value, log: ListKey) -> None:
         first: dict[List, int] = {}
         for number, value in log.updates:
             other = first.setdefault(value, number)
@@ -276,11 +275,11 @@ class Lists(Transactions):
 
     # -- edges ------------------------------------------------------------------------------------------
 
-    def _link(self, key: Value, log: Log) -> None:
+    def _add_edges(self, key: Value, log: ListKey) -> None:
         successors, incoming = self.dependencies.successors, self.dependencies.incoming
         appenders, cut, certain = log.appenders, log.cut, log.cut == len(log.order)
         known = [-1 if number is None or number in self.aborted else number for number in log.row]
-        following = _following(known[:cut])
+        following = _next_known_writers(known[:cut])
         last: list[int] = []
         for reader, value in zip(log.readers, log.values, strict=True):
             length = len(value)
@@ -305,10 +304,10 @@ class Lists(Transactions):
                     incoming[other] += 1
                 writer = other
         if certain and len(appenders) > len(log.order):
-            self._link_unread(key, log, last, writer)
+            self._add_unread_edges(key, log, last, writer)
 
-    def _link_unread(self, key: Value, log: Log, last: list[int], writer: int) -> None:
-        """Edges to who appended what nobody read: from the last that is known, and from who read all."""
+    def _add_unread_edges(self, key: Value, log: ListKey, last: list[int], writer: int) -> None:
+        """Add edges to the writers of unread elements: `ww` from the last known `writer`, and `rw` from the readers in `last`."""
         seen = set(log.order)
         unread = dict.fromkeys(number for item, number in log.appenders.items() if item not in seen and self.committed(number))
         if writer >= 0:
@@ -318,13 +317,13 @@ class Lists(Transactions):
 
     @property
     def ordered(self) -> bool:
-        """True unless reads of a list contradict each other."""
+        """True if every key's reads agree on one order without duplicates."""
         return all(log.cut == len(log.order) for log in self.logs.values())
 
-    # -- who saw whom -----------------------------------------------------------------------------------
+    # -- reads-from -------------------------------------------------------------------------------------
 
     def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
-        """What a transaction read of others: of each list, who appended its last element.  `layers` has those before."""
+        """Return (key, writer of the last element) for each external read.  `layers` gives the earlier writers."""
         own: dict[Value, List] = {}
         found: list[tuple[Value, int]] = []
         told: Any = self.operations[number].result
@@ -340,22 +339,22 @@ class Lists(Transactions):
         return found
 
     def layers(self) -> Mapping[Value, Sequence[int]]:
-        """Who appended the elements of each list."""
+        """Return, for each key, the committed writers of its undisputed prefix, in order."""
         return {
             key: [number for number in log.row[: log.cut] if number is not None and self.committed(number)]
             for key, log in self.logs.items()
             if log.cut
         }
 
-    # -- words ------------------------------------------------------------------------------------------
+    # -- explanations -----------------------------------------------------------------------------------
 
     def why(self, source: int, target: int, kind: int) -> Why:
-        """Why there is an edge between two transactions, and which read shows it."""
+        """Explain the edge from `source` to `target`, citing the read that proves it."""
         found = min(self._reasons(source, target, kind), key=itemgetter(0), default=None)
         return Why(f"{self.name(source)} came before {self.name(target)}") if found is None else found[1]
 
     def _reasons(self, source: int, target: int, kind: int) -> Iterator[tuple[int, Why]]:
-        """Reasons for an edge, each with how many elements lie between."""
+        """Yield each explanation of an edge, with the distance between the list elements involved."""
         one, other = self.name(source), self.name(target)
         for key in dict.fromkeys(self._keys(source)):
             log, name = self.logs[key], shown(key)
@@ -363,10 +362,10 @@ class Lists(Transactions):
             written = [item for item, number in log.appenders.items() if number == target]
             later = {place.get(item, log.cut): item for item in reversed(written)}
             if kind == WR:
-                for value in self._read(log, target):
+                for value in self._reads_by(log, target):
                     for distance, item in enumerate(reversed(value)):
                         if log.appenders.get(item) == source:
-                            said = f"{one} appended {shown(item)} to {name} before {self._answer(target, key, value, item)}"
+                            said = f"{one} appended {shown(item)} to {name} before {self._describe_read(target, key, value, item)}"
                             yield distance, Why(said, name)
                             break
             elif kind == WW:
@@ -377,28 +376,31 @@ class Lists(Transactions):
                     said = f"{one} appended {shown(item)} to {name} before {other} appended {shown(added)}: {seen}"
                     yield distance, Why(said, name, (self.operations[witness].id,))
             else:
-                for value in self._read(log, source):
+                for value in self._reads_by(log, source):
                     for end, added in later.items():
                         if end >= len(value):
-                            said = f"{self._answer(source, key, value)}, so {one} came before {other}, which appended {shown(added)}"
+                            said = f"{self._describe_read(source, key, value)}, so {one} came before {other}, which appended {shown(added)}"
                             yield end - len(value), Why(said, name)
 
-    def _witness(self, key: Value, log: Log, item: Value, added: Value) -> tuple[int, str]:
-        """Who read two elements in their order, soonest after the second; or the first, and never the second, which thus came later."""
+    def _witness(self, key: Value, log: ListKey, item: Value, added: Value) -> tuple[int, str]:
+        """Return the reader that proves that `item` precedes `added`, and a description of its read.
+
+        Prefer the shortest read that contains both.  Otherwise use the longest read, which lacks `added`.
+        """
         reads = [*zip(log.values, log.readers, strict=True)]
         both = [(value, reader) for value, reader in reads if added in value and item in value[: value.index(added)]]
         value, reader = min(both or [read for read in reads if item in read[0]], key=lambda read: len(read[0]))
         if both:
-            return reader, self._answer(reader, key, value, item, added)
+            return reader, self._describe_read(reader, key, value, item, added)
         value, reader = max(reads, key=lambda read: len(read[0]))
         writer = log.appenders[added]
         told: Any = self.operations[writer].result
         own = any(part[0] == READ and part[1] == key and added in (part[2] or ()) for part in told or ())
         who = f"only {self.name(writer)}" if own else "nobody"
-        return reader, f"{self._answer(reader, key, value, item)}, and {who} read {shown(added)}"
+        return reader, f"{self._describe_read(reader, key, value, item)}, and {who} read {shown(added)}"
 
-    def _answer(self, number: int, key: Value, value: List, *items: Value) -> str:
-        """`T9 read x = [3 4]`, with what it had appended itself, if it read that too; these items are in sight."""
+    def _describe_read(self, number: int, key: Value, value: List, *items: Value) -> str:
+        """Describe a read as `T9 read x = [3 4]`, including the reader's own appends.  Keep `items` visible if the list is shortened."""
         told: Any = self.operations[number].result
         own = [part[2] for part in told if part[0] == APPEND and part[1] == key]
         reads = (part[2] for part in told if part[0] == READ and part[1] == key)
@@ -410,14 +412,14 @@ class Lists(Transactions):
         asked: Any = self.operations[number].argument
         return (part[1] for part in asked if part[1] in self.logs)
 
-    def _read(self, log: Log, number: int) -> Iterator[List]:
+    def _reads_by(self, log: ListKey, number: int) -> Iterator[List]:
         return (value for reader, value in zip(log.readers, log.values, strict=True) if reader == number)
 
 
 def of_others(read: List, own: List) -> List:
-    """What somebody read who had appended some elements `own`, without these, where they stand in their order behind all others.
+    """Return `read` without the reader's `own` appends, if those form an ordered suffix.
 
-    Elsewhere they were there already, and not only shown to whoever is about to append them.
+    If an own append occurs earlier in the list, the database did not buffer it, and `read` is returned unchanged.
     """
     end, following = len(read), len(own)
     while end and read[end - 1] in own[:following]:
@@ -427,13 +429,13 @@ def of_others(read: List, own: List) -> List:
     return others if end == len(read) or not any(item in others for item in own) else read
 
 
-def _common(one: List, other: List) -> int:
-    """How many elements two lists begin with in common."""
+def _common_prefix_length(one: List, other: List) -> int:
+    """Return the length of the common prefix of two lists."""
     return next((place for place, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other)))
 
 
-def _following(row: list[int]) -> list[int]:
-    """For each place the first known writer from there on; -1 if there is none."""
+def _next_known_writers(row: list[int]) -> list[int]:
+    """Return, for each position, the first known writer at or after it, or -1."""
     if -1 not in row:
         return row
     found, writer = [], -1

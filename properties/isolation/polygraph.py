@@ -1,26 +1,25 @@
-"""Orders of events in which everybody reads the latest version, and the proof where there is none.
+"""Search for an order of events in which every read returns the latest version, or prove that none exists.
 
-A **polygraph** (Papadimitriou 1979) is a graph with alternatives: what is known to come before what, and of other edges that one of two
-is needed.  Here they are between events, the beginnings and commits of transactions, which may be one event.  For two versions of a key
+A *polygraph* (Papadimitriou 1979) is a graph plus constraints, each of which requires one of two edges.  The nodes here are the begin and
+commit events of transactions.  Two versions V and W of a key give these constraints:
 
-- who read the one began before the other was committed, or the other was committed before whoever wrote the one began;
-- one was committed before whoever wrote the other began.
+- Each reader of V began before W committed, or W committed before V's writer began.
+- One of the two committed before the other's writer began.
 
-There are too many alternatives to write them all down.  So an order of all events is kept (`topological_order.py`), and of each version,
-the
-leftmost first, it is asked whether the next of its key stands where it must not: before a reader, or in the middle of a transaction.
-Then one of the two edges is put down.  If neither can be, as its target already leads to its source, the edges on these ways that
-somebody chose cannot all be right.  That is learnt as solvers do it (Marques-Silva & Sakallah 1996: the first implication point): the
-choices since the last but one that matters are taken back, and the last edge that matters is turned round, since of two events one comes
-first.
+There are too many constraints to list, so they are generated lazily.  The solver maintains a total order of the events
+(`topological_order.py`).  For each version, leftmost first, it tests whether the key's next version commits too early: before a reader, or
+with overlapping writers.  If so, it adds one of the two edges.
 
-**It is complete.**  If nothing stands wrong, the order is one that was asked for.  If an edge would have to be turned round and depends
-on no choice, there is no order: each conclusion follows from known edges, alternatives of which one must hold, and earlier conclusions.
-And it ends: whenever something is taken back, fewer choices have at least one more conclusion, and there are finitely many edges.
+If both edges would close a cycle, the solver learns from the conflict as a SAT solver does (Marques-Silva & Sakallah 1996, first unique
+implication point).  It backjumps to the second-latest relevant decision and reverses the latest relevant edge.
 
-Systems that check recorded histories by polygraphs are Cobra (Tan et al., OSDI 2020) and PolySI (Huang et al., VLDB 2023), which hand all
-alternatives to a solver.  Cost: where little has to be taken back, some dozens of events per version are looked at; the problem is
-NP-complete, so there is a budget.
+The search is complete.  If no constraint is violated, the current order is a solution.  If a conflict depends on no decision, no order
+exists.  The search terminates because every backjump derives a new edge from fewer decisions, and edges are finite.
+
+Cobra (Tan et al., OSDI 2020) and PolySI (Huang et al., VLDB 2023) also check histories with polygraphs, but pass all constraints to a
+solver.
+
+Cost: a few dozen events examined per version if there is little backtracking.  The problem is NP-complete, so the search has a budget.
 """
 
 from __future__ import annotations
@@ -37,14 +36,14 @@ __all__ = ["NOBODY", "Polygraph", "Version"]
 
 NOBODY = -1
 
-TRUST = 100
-"""How many events may be looked at, for each there is, before hints are taken to lead nowhere."""
+HINT_BUDGET = 100
+"""The number of steps per event after which decisions follow the current order instead of the hints."""
 
 Edge: TypeAlias = tuple[int, int]
 
 
 class Version(NamedTuple):
-    """What was written to a key: when its writer began and committed (`NOBODY`: it was there in the beginning), when its readers began."""
+    """A version of a key: its writer's begin and commit events (`NOBODY` for the initial version), and its readers' begin events."""
 
     key: Hashable
     begin: int
@@ -53,7 +52,7 @@ class Version(NamedTuple):
 
 
 class Proof:
-    """Why something holds: events on which it depends, and what it was concluded from."""
+    """A node of a proof: the events that it uses and the proofs from which it was derived."""
 
     __slots__ = ("events", "sources")
 
@@ -62,15 +61,15 @@ class Proof:
         self.sources = (*sources,)
 
 
-class Put:
-    """An edge that was put down: the how-manieth, after how many choices, because of which others, and why.
+class AddedEdge:
+    """An edge that the solver added, with its trail index (`place`), decision `level` and antecedents (`because`).
 
-    A choice has no `proof`; what depends on no choice is `certain`, and never taken back.
+    A decision has no `proof`.  An edge that depends on no decision is `certain` and is never undone.
     """
 
     __slots__ = ("because", "edge", "level", "place", "proof")
 
-    def __init__(self, edge: Edge, place: int, level: int, because: tuple[Put, ...], proof: Proof | None) -> None:
+    def __init__(self, edge: Edge, place: int, level: int, because: tuple[AddedEdge, ...], proof: Proof | None) -> None:
         self.edge = edge
         self.place = place
         self.level = level
@@ -79,31 +78,31 @@ class Put:
 
     @property
     def certain(self) -> bool:
-        """True if it depends on no choice."""
+        """True if the edge depends on no decision."""
         return self.proof is not None and not self.because
 
 
 class Polygraph:
-    """Events with the `successors` that are known, `hints` when each may have been, and all versions of all keys."""
+    """A solver over events with known `successors`, estimated times (`hints`) and the `versions` of all keys."""
 
     def __init__(self, successors: list[list[int]], hints: Row[int], versions: Row[Version]) -> None:
         self.order = Sequence(successors, hints)
         self.proof = Proof(self.order.circle)
-        """Of there being no order, once that is known."""
+        """The proof that no order exists, after `solve` returns False."""
         self._hints = hints
         self._versions = versions
-        self._edges: dict[Edge, Put] = {}
-        self._trail: list[Put] = []  # all that are not certain
-        self._choices: list[int] = []  # how long the trail was before each
-        self._reads: list[tuple[int, ...]] = [()] * len(successors)  # per event: which versions a transaction read that began then,
-        self._writes: list[tuple[int, ...]] = [()] * len(successors)  # wrote that committed then,
-        self._begins: list[tuple[int, ...]] = [()] * len(successors)  # or will write
-        self._lines: dict[Hashable, list[int]] = {}  # per key: places of the commits that wrote it
-        self._numbers: dict[tuple[Hashable, int], int] = {}  # versions by key and commit
+        self._edges: dict[Edge, AddedEdge] = {}
+        self._trail: list[AddedEdge] = []  # the added edges that are not certain
+        self._decisions: list[int] = []  # the trail length before each decision
+        self._reads: list[tuple[int, ...]] = [()] * len(successors)  # per event: the versions read at this begin
+        self._writes: list[tuple[int, ...]] = [()] * len(successors)  # per event: the versions written at this commit
+        self._begins: list[tuple[int, ...]] = [()] * len(successors)  # per event: the versions whose writer begins here
+        self._commit_positions: dict[Hashable, list[int]] = {}  # per key: the sorted positions of its commits
+        self._numbers: dict[tuple[Hashable, int], int] = {}  # version number by key and commit event
         places = self.order.places
         for number, (key, begin, commit, readers) in enumerate(versions):
             self._numbers[key, commit] = number
-            line = self._lines.setdefault(key, [])
+            line = self._commit_positions.setdefault(key, [])
             if commit != NOBODY:
                 line.append(places[commit])
                 self._writes[commit] += (number,)
@@ -111,31 +110,31 @@ class Polygraph:
                     self._begins[begin] += (number,)
             for reader in readers:
                 self._reads[reader] += (number,)
-        for line in self._lines.values():
+        for line in self._commit_positions.values():
             line.sort()
         self._waiting = bytearray(len(versions))
-        self._queue: list[int] = []  # versions to look at, the next one last
+        self._queue: list[int] = []  # a stack of versions to check
         for number in sorted(range(len(versions)), key=lambda number: -self._place(versions[number].commit)):
-            self._ask(number)
+            self._enqueue(number)
 
     def solve(self, budget: int) -> bool | None:
-        """True: `order.events` is an order.  False: there is none.  None: not known after looking at so many events."""
+        """Return True if `order.events` is a solution, False if none exists, or None after examining `budget` events."""
         if self.order.circle:
             return False
         while self._queue:
             number = self._queue.pop()
             self._waiting[number] = 0
-            wanted = self._wanted(self._versions[number])
+            wanted = self._violated_constraint(self._versions[number])
             if wanted is not None:
-                self._ask(number)
-                if not self._settle(*wanted):
+                self._enqueue(number)
+                if not self._satisfy(*wanted):
                     return False
                 if self.order.steps > budget:
                     return None
         return True
 
     def involved(self) -> set[int]:
-        """The events that the proof needs."""
+        """Return the events that the proof uses."""
         found = {self.proof: None}
         todo = [self.proof]
         for proof in todo:
@@ -143,9 +142,9 @@ class Polygraph:
             found.update(dict.fromkeys(proof.sources))
         return {event for proof in found for event in proof.events}
 
-    # -- what stands wrong ------------------------------------------------------------------------------
+    # -- violated constraints ---------------------------------------------------------------------------
 
-    def _ask(self, number: int) -> None:
+    def _enqueue(self, number: int) -> None:
         if not self._waiting[number]:
             self._waiting[number] = 1
             self._queue.append(number)
@@ -153,11 +152,11 @@ class Polygraph:
     def _place(self, commit: int) -> int:
         return NOBODY if commit == NOBODY else self.order.places[commit]
 
-    def _wanted(self, version: Version) -> tuple[Edge, Edge | None] | None:
-        """Edges of which one is needed, as the version after this one stands wrong; None if it does not."""
+    def _violated_constraint(self, version: Version) -> tuple[Edge, Edge | None] | None:
+        """Return the alternative edges of a constraint that the key's next version violates, or None if it violates none."""
         key, begin, commit, readers = version
         places = self.order.places
-        line = self._lines[key]
+        line = self._commit_positions[key]
         place = self._place(commit)
         at = bisect_right(line, place)
         if at == len(line):
@@ -173,9 +172,9 @@ class Polygraph:
                 return (commit, started), (other, begin)
         return None
 
-    def _moved(self, moved: list[tuple[int, int]]) -> None:
-        """Keep the lines, and look again at the versions whose neighbours or readers may be others."""
-        versions, lines, places, writes = self._versions, self._lines, self.order.places, self._writes
+    def _update_positions(self, moved: list[tuple[int, int]]) -> None:
+        """Update the commit positions after events moved, and queue the affected versions."""
+        versions, lines, places, writes = self._versions, self._commit_positions, self.order.places, self._writes
         changed = [(lines[versions[number].key], event, before) for event, before in moved for number in writes[event]]
         for line, _event, before in changed:
             del line[bisect_left(line, before)]
@@ -192,39 +191,39 @@ class Polygraph:
                 others += number, self._numbers[key, self.order.events[line[at - 1]] if at else NOBODY]
         for number in others:
             if not self._waiting[number]:
-                self._ask(number)
+                self._enqueue(number)
 
-    # -- choices and conclusions ------------------------------------------------------------------------
+    # -- decisions and conflicts ------------------------------------------------------------------------
 
-    def _settle(self, one: Edge, other: Edge | None) -> bool:
-        """Put down one of two edges; False if there is no order."""
+    def _satisfy(self, one: Edge, other: Edge | None) -> bool:
+        """Add one of two alternative edges.  Return False if that proves that no order exists."""
         way = self.order.way(one[1], one[0])
         if other is None:
-            return self._learn(*self._explained([way], one)) if way else self._put(one, (), Proof(one))
+            return self._learn(*self._explain_paths([way], one)) if way else self._add_edge(one, (), Proof(one))
         back = self.order.way(other[1], other[0])
         if way and back:
-            return self._learn(*self._explained([way, back], ()))
+            return self._learn(*self._explain_paths([way, back], ()))
         if way or back:
-            return self._put(other if way else one, *self._explained([way or back or []], (*one, *other)))
-        self._choices.append(len(self._trail))
-        return self._put(one if self._likelier(one, other) else other, (), None)
+            return self._add_edge(other if way else one, *self._explain_paths([way or back or []], (*one, *other)))
+        self._decisions.append(len(self._trail))
+        return self._add_edge(one if self._prefer_first(one, other) else other, (), None)
 
-    def _likelier(self, one: Edge, other: Edge) -> bool:
-        """Whether the first of two edges is to be tried first: what goes less against the hints, or the order that there is."""
-        when = self._hints if self.order.steps < TRUST * len(self._hints) else self.order.places
+    def _prefer_first(self, one: Edge, other: Edge) -> bool:
+        """Return True if `one` should be tried first, because it agrees better with the hints or the current order."""
+        when = self._hints if self.order.steps < HINT_BUDGET * len(self._hints) else self.order.places
         return when[one[0]] - when[one[1]] <= when[other[0]] - when[other[1]]
 
-    def _put(self, edge: Edge, because: tuple[Put, ...], proof: Proof | None) -> bool:
-        found = Put(edge, len(self._trail), len(self._choices), because, proof)
+    def _add_edge(self, edge: Edge, because: tuple[AddedEdge, ...], proof: Proof | None) -> bool:
+        found = AddedEdge(edge, len(self._trail), len(self._decisions), because, proof)
         self._edges[edge] = found
         if not found.certain:
             self._trail.append(found)
-        self._moved(self.order.put(*edge))
+        self._update_positions(self.order.put(*edge))
         return True
 
-    def _explained(self, ways: Iterable[Row[int]], events: Iterable[int]) -> tuple[tuple[Put, ...], Proof]:
-        """The edges on some ways that depend on choices, and a proof with all others."""
-        because: dict[Put, None] = {}
+    def _explain_paths(self, ways: Iterable[Row[int]], events: Iterable[int]) -> tuple[tuple[AddedEdge, ...], Proof]:
+        """Return the edges on the paths `ways` that depend on decisions, and a proof that covers the other edges."""
+        because: dict[AddedEdge, None] = {}
         sources = []
         seen = [*events]
         for way in ways:
@@ -239,8 +238,8 @@ class Polygraph:
                     because[put] = None
         return (*because,), Proof(seen, sources)
 
-    def _learn(self, reasons: Iterable[Put], proof: Proof) -> bool:
-        """These edges cannot all be right: turn the last that matters round; False if there is no order."""
+    def _learn(self, reasons: Iterable[AddedEdge], proof: Proof) -> bool:
+        """Resolve a conflict among `reasons` by backjumping and reversing the latest relevant edge.  Return False if no order exists."""
         because = {put.place: put for put in reasons}
         sources = [proof]
         while because:
@@ -250,23 +249,23 @@ class Polygraph:
                 sources.append(last.proof)
                 because.update((put.place, put) for put in last.because)
                 continue
-            self._take_back(max((put.level for put in because.values()), default=0))
+            self._backjump(max((put.level for put in because.values()), default=0))
             source, target = last.edge
             proof = Proof((), sources)
             way = self.order.way(source, target)
             if not way:
-                return self._put((target, source), (*because.values(),), proof)
-            more, also = self._explained([way], ())
+                return self._add_edge((target, source), (*because.values(),), proof)
+            more, also = self._explain_paths([way], ())
             because.update((put.place, put) for put in more)
             sources = [proof, also]
         self.proof = Proof((), sources)
         return False
 
-    def _take_back(self, level: int) -> None:
-        """Leave so many choices, and what was put down since."""
-        if level < len(self._choices):
-            length = self._choices[level]
+    def _backjump(self, level: int) -> None:
+        """Keep the first `level` decisions, and undo every uncertain edge from the next decision on."""
+        if level < len(self._decisions):
+            length = self._decisions[level]
             for put in reversed(self._trail[length:]):
                 self.order.take_back(*put.edge)
                 del self._edges[put.edge]
-            del self._trail[length:], self._choices[level:]
+            del self._trail[length:], self._decisions[level:]

@@ -1,4 +1,4 @@
-"""Isolation as a property: a level of isolation that a run, or a recorded history, must keep."""
+"""The `Isolation` property, which checks a run or a recorded history against an isolation level."""
 
 from __future__ import annotations
 
@@ -19,34 +19,47 @@ from .levels import LEVELS, ruled_out, weakest
 
 __all__ = ["Isolation"]
 
-FEW = 1_000
-"""Transactions up to which all levels are looked at when one does not hold."""
+FULL_ANALYSIS_LIMIT = 1_000
+"""After a violation, all other levels are also decided if the history has at most this many transactions."""
 
-MOST = 2
-"""How many writers of one value are told."""
+MAX_WRITERS_SHOWN = 2
+"""The maximum number of writers named for an ambiguous value."""
 
 UNDECIDED = "nothing that it forbids was found, but the search for an order of the transactions that shows it was given up"
 
 
 @dataclass(frozen=True)
 class Isolation:
-    """The transactions of a run keep a level of isolation: `Isolation("snapshot-isolation", workload="list-append")`.
+    """Check that transactions satisfy an isolation level, as Elle does.
 
-    Formula: some order of the versions of each key explains what the transactions read, and leaves nothing that the level forbids (see
-    `levels.py` for what that is, `transactions.py` for what a transaction looks like).  What cannot be seen in the reads is not held
-    against the database.  If a value that was read was written twice to one key, reads do not say which write they saw, and the verdict is
-    `unknown`, unless other keys show what the level forbids.  It is `unknown` too if the search for such an order (`strong.py`) gives up.
+    The history is valid if some version order explains all reads and has no anomaly that the level forbids.  Only anomalies that the reads
+    reveal are reported.  A transaction is a `txn` operation whose argument is a tuple of micro-operations, such as `(("append", "x", 5),
+    ("r", "y", None))`.
 
-    Cost: linear for lists without cycles and for registers with a serial order (`serial.py`), else transactions times sessions for
-    registers (`weak.py`), and that search; see `cycles.py` for the others.  Sources: Adya 1999; Kingsbury & Alvaro 2020; for the weak
-    levels see `weak.py`.
+    The verdict is `unknown` if the search for an order gives up.  It is also `unknown` if a value that was read was written twice to one
+    key, unless the other keys show a violation.
 
-    `functions` restricts the property to some of the operations; None takes them all, and refuses those that are no transactions.
-    `sequential_keys` and `linearizable_keys` are assumptions about registers (see `rw_register.py`), which begin as `initial_value`.
+    Evidence: the kind is the most severe anomaly that rules out the level, such as `G-single-realtime`.  The lines list the transactions,
+    why each must precede the next, and which levels are ruled out.
 
-    The evidence's kind is the gravest anomaly that rules the level out, such as `G-single-realtime`; its lines give the
-    transactions, why each must come before the next, and which levels are ruled out and which still stand.  `places` says where the
-    operations stand that are told of, for who reads the history in a file.
+    Cost: linear for lists without cycles and for registers with a serial order.  Other register histories take transactions times sessions,
+    plus a search with a budget.  Sources: Adya 1999; Kingsbury & Alvaro 2020.
+
+    Args:
+        level: The isolation level, one of `LEVELS`.
+        workload: "list-append" or "rw-register".
+        functions: Check only operations with these function names.  With None, every operation must be a transaction.
+        sequential_keys: Assume that each register is sequentially consistent.
+        linearizable_keys: Assume that each register is linearizable.
+        initial_value: The initial value of every register.
+        places: A function that describes where operations are, for example by line number.
+
+    Raises:
+        SpecificationError: The level or workload is unknown, or a register option is used with "list-append".
+
+    Example:
+        >>> Isolation("snapshot-isolation", workload="list-append").name
+        'Isolation(snapshot-isolation, list-append)'
     """
 
     level: str = "strict-serializable"
@@ -58,11 +71,6 @@ class Isolation:
     places: Places = field(default=in_history, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        """Refuses levels and workloads that there are not.
-
-        Raises:
-            SpecificationError: says which ones there are.
-        """
         if self.level not in LEVELS:
             raise SpecificationError(f"there is no level of isolation {self.level!r}: there are {', '.join(LEVELS)}")
         if self.workload not in WORKLOADS:
@@ -74,26 +82,32 @@ class Isolation:
 
     @property
     def name(self) -> str:
-        """For example `Isolation(strict-serializable, list-append)`."""
+        """The name shown in verdicts, such as `Isolation(strict-serializable, list-append)`."""
         return f"Isolation({self.level}, {self.workload})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has doubled."""
-        return Collecting(self, growth=2, for_good=_for_good)
+        """Return a new monitor that checks the history each time its length doubles."""
+        return Collecting(self, growth=2, for_good=_is_final)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check a history against the isolation level.
+
+        Args:
+            operations: The operations of the history.
+
+        Returns:
+            The verdict, with evidence if it is invalid.
 
         Raises:
-            SpecificationError: one of them is no transaction of this workload.
+            SpecificationError: An operation is not a transaction of this workload.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         analysis = self._analyse(chosen, self.level)
         if self.level in analysis.ruled_out:
-            # People want to know what they have instead, which takes longer the more transactions there are.
-            return self._invalid(self._analyse(chosen, None) if analysis.unasked and len(chosen) <= FEW else analysis, chosen)
+            # Users want to know which levels do hold, but deciding that is slow on long histories.
+            return self._invalid(self._analyse(chosen, None) if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT else analysis, chosen)
         if analysis.ambiguous:
-            return Verdict(self.name, Status.UNKNOWN, self._ambiguous(analysis, chosen))
+            return Verdict(self.name, Status.UNKNOWN, self._ambiguity_reason(analysis, chosen))
         if self.level in analysis.undecided:
             return Verdict(self.name, Status.UNKNOWN, UNDECIDED)
         if not analysis.transactions:
@@ -105,19 +119,19 @@ class Isolation:
     def _analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
         assumed = {"sequential_keys": self.sequential_keys, "linearizable_keys": self.linearizable_keys}
         if self.initial_value is not None:
-            operations = [replace(one, argument=self._begun(one.argument), result=self._begun(one.result)) for one in operations]
+            operations = [replace(one, argument=self._normalize_initial(one.argument), result=self._normalize_initial(one.result)) for one in operations]
         return analyse(operations, self.workload, **assumed, level=level)
 
-    def _begun(self, parts: Value) -> Value:
-        """Micro-operations with nil where there is what every key begins with."""
+    def _normalize_initial(self, parts: Value) -> Value:
+        """Return the micro-operations with `initial_value` replaced by None."""
         if not isinstance(parts, tuple):
             return parts
         return tuple((*part[:2], None) if isinstance(part, tuple) and part[2:] == (self.initial_value,) else part for part in parts)
 
-    def _ambiguous(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
+    def _ambiguity_reason(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
         writers = [one for one in operations if one.id in analysis.writers]
-        told = map(named, writers[:MOST], self.places(writers[:MOST]))
-        return f"{analysis.ambiguous} (written by {' and '.join(told)})"
+        names = map(named, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
+        return f"{analysis.ambiguous} (written by {' and '.join(names)})"
 
     def _invalid(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
         against = {kind for kind, _count in analysis.counts if self.level in ruled_out([kind])}
@@ -138,6 +152,6 @@ class Isolation:
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
 
-def _for_good(verdict: Verdict) -> bool:
-    # A value that nobody wrote so far may be one that somebody writes later, which is another anomaly.
+def _is_final(verdict: Verdict) -> bool:
+    # A later transaction may still write the value, which would turn a garbage read into a different anomaly.
     return verdict.evidence is not None and verdict.evidence.kind != "garbage-read"

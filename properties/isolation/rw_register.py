@@ -1,23 +1,24 @@
-"""What a rw-register history says of the order of versions, and so of transactions.
+"""Infer version orders and dependencies from a rw-register history.
 
-Written values are unique, so a read tells who wrote what it saw: `wr` edges are certain.  The order of versions is not, since a read
-says nothing of what was there before.  What can be inferred soundly:
+Written values are unique, so each read identifies its writer and `wr` edges are certain.  A read reveals nothing about earlier versions, so
+the version order is only partly known.  Two inferences are sound:
 
-- every key begins as None, before all that was written;
-- a transaction that read one version and wrote another wrote the later one (writes follow reads).
+- Every key starts as None, before all written versions.
+- If a transaction read one version and wrote another, the written version is later (writes follow reads).
 
-A version's *known next ones* are those that follow it directly by these rules, and `rw` edges lead from who read it to who wrote
-them.  That some unknown version may stand between changes nothing, since `rw` followed by `ww` edges leads to the same transaction.
-Writes follow reads gives no `ww` edges of its own: where it orders two writers, the second has read from the first, so
-there is a `wr` edge already, and a cycle of those alone is G1c.
+`rw` edges lead from a version's readers to the writers of its known successors.  An unknown version in between does no harm, because `rw`
+followed by `ww` edges reaches the same transaction.  Writes-follow-reads adds no `ww` edges.  The two writers already have a `wr` edge, and
+a cycle of those is G1c.
 
-Two assumptions, off unless they are asked for, give more, `ww` edges among them.  With `sequential_keys` every process sees the
-versions of each key in their order.  With `linearizable_keys` each key by itself goes with real time: of two transactions, one
-completed before the other was invoked, the second sees or writes the same version of a key or a later one.  If they make
-versions go in a circle, they do not hold for that key (`cyclic-versions`), and its order is left alone.
+Two optional assumptions give more edges, including `ww` edges:
 
-Source: Kingsbury & Alvaro 2020, section 5 (the same rules are Elle's).  Cost: linear in the micro-operations; with
-`linearizable_keys`, times the number of transactions that are in flight on a key at once.
+- `sequential_keys`: each process sees the versions of each key in order.
+- `linearizable_keys`: if one transaction completed before another was invoked, the second sees or writes the same or a later version.
+
+If the assumptions make a key's versions cyclic, `cyclic-versions` is reported and they are dropped for that key.
+
+Source: Kingsbury & Alvaro 2020, section 5.  Cost: linear in the micro-operations.  `linearizable_keys` multiplies that by the number of
+concurrent transactions on a key.
 """
 
 from __future__ import annotations
@@ -40,42 +41,45 @@ __all__ = ["Registers"]
 WRITE = "w"
 
 
-class Log:
-    """All that is known of one key.  `finals` and `writers` go from versions to transactions, `reads` are (transaction, version)."""
+class RegisterKey:
+    """The writes and reads of one key.
+
+    `writers` maps a version to its transaction.  `finals` maps a transaction to its last write.  `reads` holds (transaction, version).
+    """
 
     __slots__ = ("after", "finals", "following", "intermediate", "latest", "reads", "updates", "writers", "written")
 
     def __init__(self) -> None:
-        self.latest = -1  # the last transaction that touched it
+        self.latest = -1  # the last transaction that accessed the key
         self.writers: dict[Value, int] = {}
         self.written = 0
         self.finals: dict[int, Value] = {}
         self.reads: list[tuple[int, Value]] = []
-        self.updates: list[tuple[int, Value]] = []  # who wrote after reading, and what was read
+        self.updates: list[tuple[int, Value]] = []  # transactions that read and then wrote, with the value read
         self.intermediate: set[Value] = set()
-        self.following: dict[Value, list[Value]] = {}  # from a version to its known next ones
-        self.after: list[tuple[Value, Value]] = []  # pairs of versions that the assumptions put in order
+        self.following: dict[Value, list[Value]] = {}  # from a version to its known successors
+        self.after: list[tuple[Value, Value]] = []  # pairs of versions that the assumptions order
 
 
 class Registers(Transactions):
-    """A rw-register history.
+    """A parsed rw-register history with its dependency graph.
 
     Raises:
-        SpecificationError: an operation is no such transaction.
-        AmbiguityError: a value that was read is written to a key twice, or is None, and None is written.
+        SpecificationError: An operation is not a rw-register transaction.
+        AmbiguityError: A value that was read was written twice to one key, or None was both written and read.
     """
 
     def __init__(self, operations: Iterable[Operation], *, sequential_keys: bool = False, linearizable_keys: bool = False) -> None:
         super().__init__("rw-register", WRITE, operations)
-        self.logs: dict[Value, Log] = {}
+        self.logs: dict[Value, RegisterKey] = {}
         self._collect()
-        doubtful = [key for key, log in self.logs.items() if log.written != len(log.writers) or None in log.writers]
-        if doubtful:
-            self.refuse_ambiguous(doubtful)
-            for key in doubtful:
-                self._tell_apart(self.logs[key])
+        with_duplicates = [key for key, log in self.logs.items() if log.written != len(log.writers) or None in log.writers]
+        if with_duplicates:
+            self.refuse_ambiguous(with_duplicates)
+            for key in with_duplicates:
+                self._distinguish_unread(self.logs[key])
         for key, log in self.logs.items():
-            self._judge_reads(key, log)
+            self._check_reads(key, log)
         for key, log in self.logs.items():
             if sequential_keys:
                 self._assume_sequential(log)
@@ -83,8 +87,8 @@ class Registers(Transactions):
                 self._assume_linearizable(log)
             if log.after:
                 log.after = [*dict.fromkeys(log.after)]
-                self._discard_circles(key, log)
-            self._link(key, log)
+                self._discard_cyclic_order(key, log)
+            self._add_edges(key, log)
             self._find_lost_updates(key, log)
 
     # -- reading the operations -------------------------------------------------------------------------
@@ -106,14 +110,14 @@ class Registers(Transactions):
                 raise self.malformed(operation) from None
 
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
-        """Take the micro-operations of a transaction that ended ok; True if they are malformed."""
+        """Record the micro-operations of an ok transaction.  Return True if they are malformed."""
         again: list[Value] = []
         for (wanted, place, argument), (function, key, value) in zip(asked, told, strict=True):
             if function != wanted or key != place:
                 return True
             log = self.logs.get(key)
             if log is None:
-                log = self.logs[key] = Log()
+                log = self.logs[key] = RegisterKey()
             if function == WRITE:
                 if value != argument:
                     return True
@@ -130,15 +134,15 @@ class Registers(Transactions):
             elif key not in again:
                 again.append(key)
         for key in again:
-            self._look_inside(number, key, [(function, value) for function, place, value in told if place == key])
+            self._check_internal(number, key, [(function, value) for function, place, value in told if place == key])
         return False
 
     def _collect_writes(self, number: int, operation: Operation) -> None:
-        """Take the writes of a transaction whose reads are not known, or that has none."""
+        """Record the writes of a transaction that has no read results."""
         asked: Any = operation.argument
         for function, key, value in asked:
             if function == WRITE:
-                log = self.logs.setdefault(key, Log())
+                log = self.logs.setdefault(key, RegisterKey())
                 if number in log.finals:
                     log.intermediate.add(log.finals[number])
                 log.writers[value] = number
@@ -147,8 +151,8 @@ class Registers(Transactions):
             elif function != READ or operation.outcome is OK:
                 raise self.malformed(operation)
 
-    def _look_inside(self, number: int, key: Value, parts: list[tuple[str, Value]]) -> None:
-        """Whether a transaction that touches a key several times agrees with itself."""
+    def _check_internal(self, number: int, key: Value, parts: list[tuple[str, Value]]) -> None:
+        """Check the internal consistency of a transaction that accesses `key` more than once."""
         log = self.logs[key]
         reads: list[Value] = []
         written: list[Value] = []
@@ -172,8 +176,8 @@ class Registers(Transactions):
                     reads.append(value)
             known = [value]
 
-    def _tell_apart(self, log: Log) -> None:
-        """Give versions that nobody read names of their own, as some of them are equal."""
+    def _distinguish_unread(self, log: RegisterKey) -> None:
+        """Give each unread version a unique identity, because some have equal values."""
         read = {value for _reader, value in log.reads}
         for number, value in log.finals.items():
             if value not in read:
@@ -183,8 +187,8 @@ class Registers(Transactions):
 
     # -- what was read ----------------------------------------------------------------------------------
 
-    def _judge_reads(self, key: Value, log: Log) -> None:
-        """Reads of what nobody wrote, of what was aborted, and of what was not final; and who committed, since it was read."""
+    def _check_reads(self, key: Value, log: RegisterKey) -> None:
+        """Report garbage, aborted and intermediate reads.  Mark a pending transaction as committed if its write was read."""
         updates = dict(log.updates)
         for reader, value in log.reads:
             writer = log.writers.get(value)
@@ -204,7 +208,7 @@ class Registers(Transactions):
                     told = "{1} read {key} = {read}, but {0} wrote {final} there after that"
                     self.note("G1b", [writer, reader], told, key=key, read=value, final=log.finals[writer])
 
-    def _find_lost_updates(self, key: Value, log: Log) -> None:
+    def _find_lost_updates(self, key: Value, log: RegisterKey) -> None:
         first: dict[Value, int] = {}
         for number, value in log.updates:
             other = first.setdefault(value, number)
@@ -214,15 +218,15 @@ class Registers(Transactions):
 
     # -- the order of versions --------------------------------------------------------------------------
 
-    def _spans(self, log: Log) -> list[tuple[int, Value, Value]]:
-        """Committed transactions with the first and the last version of a key that each met, in the order of invocation."""
+    def _spans(self, log: RegisterKey) -> list[tuple[int, Value, Value]]:
+        """Return (transaction, first version, last version) for each committed transaction on this key, in invocation order."""
         first: dict[int, Value] = {}
         for number, value in log.reads:
             first.setdefault(number, value)
         touching = sorted({*first, *filter(self.committed, log.finals)})
         return [(number, first.get(number, log.finals.get(number)), log.finals.get(number, first.get(number))) for number in touching]
 
-    def _assume_sequential(self, log: Log) -> None:
+    def _assume_sequential(self, log: RegisterKey) -> None:
         last: dict[str, Value] = {}
         for number, begins, ends in self._spans(log):
             process = self.operations[number].process
@@ -230,12 +234,12 @@ class Registers(Transactions):
                 log.after.append((last[process], begins))
             last[process] = ends
 
-    def _assume_linearizable(self, log: Log) -> None:
-        """Pairs of real time, transitively reduced: of what completed before, what nothing else that completed came after."""
+    def _assume_linearizable(self, log: RegisterKey) -> None:
+        """Order versions by the transitive reduction of real-time order."""
         frontier: list[tuple[int, int, Value]] = []
         waiting: list[tuple[int, int, Value]] = []
         invoked, completed = self.dependencies.invoked, self.dependencies.completed
-        newest = 0  # the latest invocation among what completed
+        newest = 0  # the latest invocation among the completed transactions
         for number, begins, ends in self._spans(log):
             if waiting and waiting[0][0] < invoked[number]:
                 while waiting and waiting[0][0] < invoked[number]:
@@ -246,8 +250,8 @@ class Registers(Transactions):
             if completed[number] != NEVER:
                 heappush(waiting, (completed[number], number, ends))
 
-    def _discard_circles(self, key: Value, log: Log) -> None:
-        """Forget what the assumptions say of a key that they make go in a circle."""
+    def _discard_cyclic_order(self, key: Value, log: RegisterKey) -> None:
+        """If the assumptions make the versions of `key` cyclic, report the cycle and discard the assumed order."""
         first = ((None, version) for version in log.writers)
         follows = ((read, log.finals[number]) for number, read in log.updates)
         pairs = [*first, *follows, *log.after]
@@ -256,20 +260,20 @@ class Registers(Transactions):
         successors: list[list[int]] = [[] for _ in versions]
         for one, other in pairs:
             successors[places[one]].append(places[other])
-        circle = next((sorted(component) for component in strong_components(successors) if len(component) > 1), None)
-        if circle is not None:
-            self._note_circle(key, log, [versions[place] for place in _around(successors, circle)])
+        cycle = next((sorted(component) for component in strong_components(successors) if len(component) > 1), None)
+        if cycle is not None:
+            self._note_cycle(key, log, [versions[place] for place in _shortest_cycle(successors, cycle)])
             log.after.clear()
 
-    def _note_circle(self, key: Value, log: Log, versions: list[Value]) -> None:
-        """Each of these versions would come before the next, and the last before the first."""
+    def _note_cycle(self, key: Value, log: RegisterKey, versions: list[Value]) -> None:
+        """Report `cyclic-versions` for `versions`, each of which would have to precede the next."""
         if not self.findings.wants("cyclic-versions"):
             return
         name = shown(key)
         lines: list[str] = []
         told: list[int] = []
         for one, other in zip(versions, [*versions[1:], versions[0]], strict=True):
-            because, shows = self._order(name, log, one, other)
+            because, shows = self._explain_order(name, log, one, other)
             lines.append(f"{name} = {shown(one)} before {name} = {shown(other)}: {because}")
             told += shows
         lines.append(f"So these versions of {name} go in a circle, if keys are as was assumed.")
@@ -278,7 +282,7 @@ class Registers(Transactions):
 
     # -- edges ------------------------------------------------------------------------------------------
 
-    def _link(self, key: Value, log: Log) -> None:
+    def _add_edges(self, key: Value, log: RegisterKey) -> None:
         committed = {version: number for number, version in log.finals.items() if self.committed(number)}
         following = log.following
         known: set[Value] = set()
@@ -299,10 +303,10 @@ class Registers(Transactions):
         for value, numbers in readers.items():
             self.dependencies.add_anti_dependencies(key, numbers, (committed[version] for version in following.get(value, ())))
 
-    # -- who saw whom -----------------------------------------------------------------------------------
+    # -- reads-from -------------------------------------------------------------------------------------
 
     def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
-        """What a transaction read of others, and who wrote it; what it had written itself before is no news."""
+        """Return (key, writer) for each external read.  Reads of the transaction's own writes are omitted."""
         own: dict[Value, set[Value]] = {}
         found: list[tuple[Value, int]] = []
         told: Any = self.operations[number].result
@@ -315,10 +319,10 @@ class Registers(Transactions):
                     found.append((key, writer))
         return found
 
-    # -- words ------------------------------------------------------------------------------------------
+    # -- explanations -----------------------------------------------------------------------------------
 
     def why(self, source: int, target: int, kind: int) -> Why:
-        """Why there is an edge between two transactions, and what shows the order of versions that it needs."""
+        """Explain the edge from `source` to `target`, including the version order on which it relies."""
         return next(self._reasons(source, target, kind), Why(f"{self.name(source)} came before {self.name(target)}"))
 
     def _reasons(self, source: int, target: int, kind: int) -> Iterator[Why]:
@@ -332,17 +336,17 @@ class Registers(Transactions):
                         yield Why(f"{one} wrote {shown(value)} to {name} before {other} read {name} = {shown(value)}", name)
             elif kind == WW and source in log.finals and (log.finals[source], new) in log.after:
                 old = log.finals[source]
-                because, shows = self._order(name, log, old, new)
+                because, shows = self._explain_order(name, log, old, new)
                 yield Why(f"{one} wrote {shown(old)} to {name} before {other} wrote {shown(new)}: {because}", name, shows)
             elif kind == RW:
                 for reader, value in log.reads:
                     if reader == source and target in log.finals and new in log.following.get(value, ()):
-                        because, shows = self._order(name, log, value, new)
+                        because, shows = self._explain_order(name, log, value, new)
                         said = f"{one} read {name} = {shown(value)}, so {one} came before {other}, which wrote {shown(new)}"
                         yield Why(f"{said}: {because}" if value is not None else said, name, shows)
 
-    def _order(self, name: str, log: Log, one: Value, other: Value) -> tuple[str, tuple[int, ...]]:
-        """What shows that one version came before another, and the ids of those who do."""
+    def _explain_order(self, name: str, log: RegisterKey, one: Value, other: Value) -> tuple[str, tuple[int, ...]]:
+        """Return why version `one` precedes `other`, and the ids of the transactions that prove it."""
         if one is None:
             return "every key begins as None", ()
         updating = next((number for number, read in log.updates if read == one and log.finals[number] == other), None)
@@ -367,8 +371,8 @@ class Registers(Transactions):
         return (part[1] for part in asked if part[1] in self.logs)
 
 
-def _around(successors: list[list[int]], component: list[int]) -> list[int]:
-    """A shortest circle through the first node of a strong component."""
+def _shortest_cycle(successors: list[list[int]], component: list[int]) -> list[int]:
+    """Return a shortest cycle through the first node of a strongly connected component."""
     inside, first = set(component), component[0]
     predecessors: list[list[int]] = [[] for _ in successors]
     for node in component:

@@ -1,7 +1,6 @@
-"""Strongly connected components of a graph that is a list of lists: Tarjan's algorithm (1972) without recursion.
+"""Strongly connected components of an adjacency list, by an iterative form of Tarjan's algorithm (1972).
 
-Cost: linear.  Components come with those that no edge leaves first, so that the list, read backwards, is a topological order of
-them; whoever computes something along paths needs no other sort.
+Components are returned in reverse topological order, so callers that propagate values along paths need no other sort.  Cost: linear.
 """
 
 from __future__ import annotations
@@ -12,29 +11,29 @@ __all__ = ["strong_components"]
 
 
 def strong_components(successors: Sequence[Sequence[int]]) -> list[list[int]]:
-    """The components of the graph with nodes 0 to n - 1 and these edges; every node is in one, be it alone."""
+    """Return the strongly connected components of a graph on nodes 0 to n - 1, including single-node components."""
     count = len(successors)
-    order = [0] * count  # when a node was met first, from 1; 0: not yet
+    order = [0] * count  # the discovery index, from 1, or 0 if not visited
     low = [0] * count
     taken = bytearray(count)  # already in a component
-    met = 0
-    trail: list[int] = []  # nodes whose component is not known yet
+    visited = 0
+    stack: list[int] = []  # visited nodes that have no component yet
     components: list[list[int]] = []
     for root in range(count):
         if order[root]:
             continue
-        met += 1
-        order[root] = low[root] = met
-        trail.append(root)
+        visited += 1
+        order[root] = low[root] = visited
+        stack.append(root)
         path = [root]
         pending = [iter(successors[root])]
         while path:
             node = path[-1]
             for other in pending[-1]:
                 if not order[other]:
-                    met += 1
-                    order[other] = low[other] = met
-                    trail.append(other)
+                    visited += 1
+                    order[other] = low[other] = visited
+                    stack.append(other)
                     path.append(other)
                     pending.append(iter(successors[other]))
                     break
@@ -46,15 +45,15 @@ def strong_components(successors: Sequence[Sequence[int]]) -> list[list[int]]:
                 if path and low[node] < low[path[-1]]:
                     low[path[-1]] = low[node]
                 if low[node] == order[node]:
-                    components.append(_unwind(trail, node, taken))
+                    components.append(_unwind(stack, node, taken))
     return components
 
 
-def _unwind(trail: list[int], root: int, taken: bytearray) -> list[int]:
-    """The component of a root: all that was met since."""
+def _unwind(stack: list[int], root: int, taken: bytearray) -> list[int]:
+    """Pop and return the component of `root`."""
     component = []
     while True:
-        node = trail.pop()
+        node = stack.pop()
         taken[node] = 1
         component.append(node)
         if node == root:

@@ -1,22 +1,21 @@
-"""Strong isolation decided exactly: serializability and snapshot isolation, with sessions and real time or without.
+"""Decide the strong isolation levels exactly: serializability and snapshot isolation, with their session and real-time variants.
 
-A history is serializable if its transactions can have run one after another.  It has snapshot isolation if each can have read what was
-committed when it began, while of two that wrote the same key one had committed before the other began (first committer wins).  Both ask
-for an order of beginnings and commits, which `polygraph.py` finds, or shows that there is none.
+A history is serializable if its transactions could have run one at a time.  It satisfies snapshot isolation if each transaction read the
+state committed at its start, and no two writers of a key overlap.  Both need an order of begin and commit events, which `polygraph.py`
+finds or refutes.  Levels that need only a partial order go to `visibility.py`.
 
-Levels are asked from the strongest down, since an order that shows one shows all below it, and is found sooner the more is known.  Where
-there is none, a few transactions are told that have none among themselves: those that the proof needs, without each that is not missed.
-What has an order still has one without some of its transactions, so these few refute the whole history (`explain_proof.py` has the words).
+Levels are tried strongest first.  An order for one level satisfies all weaker levels, and more constraints make the search faster.  After a
+refutation, the transactions in the proof are shrunk to a small set.  Removing transactions preserves a valid order, so the small set
+refutes the whole history.  `explain_proof.py` explains it.
 
-Of lists only the order of what nobody read is unknown.  Serializability does not need it: a history without cycles of dependencies has
-a serial order.  Snapshots do, since two that wrote the same must not overlap; but only among transactions on cycles, as all others can
-run one after another.
+For lists, only the order of unread appends is unknown.  Serializability does not depend on it, because an acyclic dependency graph has a
+serial order.  Snapshot isolation does, but only among the transactions on cycles.
 
-Adya defines these levels by cycles that must not be.  Without such an order every order of versions has one, so it is called by what the
-level forbids: G-nonadjacent if snapshots are refuted, else G2-item.
+If no order exists, every version order has a cycle that the level forbids.  The anomaly is named after that cycle: G-nonadjacent for
+snapshot isolation and G2-item for serializability.
 
-Transactions of unknown outcome count once their writes were seen; what they read is unknown.  Cost: see `polygraph.py`; where the search
-gives up, the level is undecided, and is said to be.
+A transaction of unknown outcome counts as committed once one of its writes is read.  Its own reads are unknown.  Cost: see `polygraph.py`.
+If the search gives up, the level is reported as undecided.
 """
 
 from __future__ import annotations
@@ -32,8 +31,8 @@ from .weak import Commits
 
 __all__ = ["strong_anomalies"]
 
-SHRINKING = 100_000
-"""How many transactions may be put in order, one attempt after another, in search of fewer that have none."""
+SHRINK_BUDGET = 100_000
+"""The budget for shrinking a refuted set, as the total number of transactions over all attempts."""
 
 SERIAL = (
     Promise("strict-serializable", "G2-item-realtime", sessions=True, real_time=True),
@@ -45,13 +44,13 @@ SNAPSHOTS = (
     Promise("strong-session-snapshot-isolation", "G-nonadjacent-process", snapshots=True, sessions=True),
     Promise("snapshot-isolation", "G-nonadjacent", snapshots=True),
 )
-SIGHTS = (
+PARTIAL_ORDERS = (
     Promise("parallel-snapshot-isolation", "G-single-process", sessions=True, order=False),
     Promise("consistent-view", "G-single", order=False),
     Promise("cursor-stability", "lost-update", order=False, updates=True),
 )
 
-LOOKS = {
+ROWS_NEEDED = {
     "strict-serializable": (1, 0, 0),
     "strong-session-serializable": (2, 0, 0),
     "serializable": (3, 0, 0),
@@ -63,45 +62,48 @@ LOOKS = {
     "consistent-view": (3, 3, 2),
     "cursor-stability": (3, 3, 3),
 }
-"""How many rows of the three tables decide a level.  A serial order shows snapshot isolation too, and that what the last table promises,
-and each is found sooner than the next.  Repeatable read is serializability where there are no predicates."""
+"""For each level, the number of rows of `SERIAL`, `SNAPSHOTS` and `PARTIAL_ORDERS` needed to decide it.
+
+An order from one table also satisfies the matching levels of the later tables, and is found faster.  Without predicates, repeatable read
+equals serializability.
+"""
 
 
 def strong_anomalies(
     commits: Commits, out: Collection[str], asked: str | None, *, serial: bool
 ) -> tuple[list[Anomaly], list[str], list[str]]:
-    """What shows that levels do not hold which are not in `out`, the levels that could not be decided, and those that nobody asked for.
+    """Decide the levels that are not in `out`.  Return the anomalies, the undecided levels and the unchecked levels.
 
-    Only what is needed to know of the level that is `asked` is looked for; None asks for all.  If `serial`, the serial levels that are not
-    in `out` are known to hold.
+    Only the searches needed for the level `asked` are run, or all of them if it is None.  `serial` means that the serializable levels not
+    in `out` are already known to hold.
     """
     kinds: list[str] = []
     anomalies: list[Anomaly] = []
     undecided: list[str] = []
     unasked: list[str] = []
-    holding = len(SERIAL)  # the levels of a table from this row on are known to hold
-    first, *others = (3, 3, 3) if asked is None else LOOKS.get(asked, (0, 0, 0))
-    for table, rows in zip((SERIAL, SNAPSHOTS, SIGHTS), (3 if serial else first, *others), strict=True):
+    holding = len(SERIAL)  # levels from this row of the table on are known to hold
+    first, *others = (3, 3, 3) if asked is None else ROWS_NEEDED.get(asked, (0, 0, 0))
+    for table, rows in zip((SERIAL, SNAPSHOTS, PARTIAL_ORDERS), (3 if serial else first, *others), strict=True):
         refuted = None
-        if table is SIGHTS:  # whose first row follows from the second of snapshots, and so on
-            holding = (0, 0, 1, len(SIGHTS))[holding]
+        if table is PARTIAL_ORDERS:  # its first row follows from the second row of `SNAPSHOTS`, and so on
+            holding = (0, 0, 1, len(PARTIAL_ORDERS))[holding]
         for row, promise in enumerate(table[: min(rows, holding)]):
             if promise.level in out or promise.level in ruled_out(kinds):
                 continue
-            question = None if serial and table is SERIAL else _question(commits, promise, commits.counted)
-            possible = question is None or question.possible()
+            search = None if serial and table is SERIAL else _make_search(commits, promise, commits.counted)
+            possible = search is None or search.possible()
             if possible:
                 holding = row
                 break
             if possible is None:
                 undecided.append(promise.level)
             else:
-                refuted = question
+                refuted = search
         unasked += [promise.level for promise in table[rows:holding]]
         if refuted is not None:
-            broken = _broken(commits, _fewest(refuted), out)
-            kinds += [question.promise.kind for question in broken]
-            anomalies += [refutation(commits, question.promise, _fewest(question)) for question in broken]
+            broken = _failed_searches(commits, _shrink(refuted), out)
+            kinds += [search.promise.kind for search in broken]
+            anomalies += [refutation(commits, search.promise, _shrink(search)) for search in broken]
     for levels in (undecided, unasked):
         if "serializable" in levels:
             levels.append("repeatable-read")
@@ -109,32 +111,32 @@ def strong_anomalies(
     return anomalies, [level for level in undecided if level not in known], [level for level in unasked if level not in known]
 
 
-def _question(commits: Commits, promise: Promise, numbers: Sequence[int]) -> Schedule | Sights:
+def _make_search(commits: Commits, promise: Promise, numbers: Sequence[int]) -> Schedule | Sights:
     return (Schedule if promise.order else Sights)(commits, promise, numbers)
 
 
-def _broken(commits: Commits, numbers: Sequence[int], out: Collection[str]) -> list[Schedule | Sights]:
-    """What a few transactions rule out, the gravest first, without what follows from it."""
+def _failed_searches(commits: Commits, numbers: Sequence[int], out: Collection[str]) -> list[Schedule | Sights]:
+    """Return a failed search for each level that the transactions `numbers` rule out, weakest first.  Skip implied levels."""
     found: list[Schedule | Sights] = []
-    for promise in (*reversed(SIGHTS), *reversed(SNAPSHOTS), *reversed(SERIAL)):
-        if promise.level not in out and promise.level not in ruled_out(question.promise.kind for question in found):
-            question = _question(commits, promise, numbers)
-            if question.possible() is False:
-                found.append(question)
+    for promise in (*reversed(PARTIAL_ORDERS), *reversed(SNAPSHOTS), *reversed(SERIAL)):
+        if promise.level not in out and promise.level not in ruled_out(search.promise.kind for search in found):
+            search = _make_search(commits, promise, numbers)
+            if search.possible() is False:
+                found.append(search)
     return found
 
 
-def _fewest(question: Schedule | Sights) -> Sequence[int]:
-    """Transactions that cannot be what was promised among themselves, and few others."""
-    commits, promise = question.commits, question.promise
-    numbers = question.involved()
-    effort = SHRINKING
+def _shrink(search: Schedule | Sights) -> Sequence[int]:
+    """Shrink a failed search to a small set of transactions that still violates the level."""
+    commits, promise = search.commits, search.promise
+    numbers = search.involved()
+    effort = SHRINK_BUDGET
     for number in reversed(numbers):
         effort -= len(numbers)
         if effort < 0:
             break
         if number in numbers:
-            fewer = _question(commits, promise, [one for one in numbers if one != number])
+            fewer = _make_search(commits, promise, [one for one in numbers if one != number])
             if fewer.possible() is False:
                 numbers = fewer.involved()
     return numbers

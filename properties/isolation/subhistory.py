@@ -1,11 +1,11 @@
-"""Some transactions of a history of lists by themselves, for who looks at those on cycles only.
+"""Restrict a list-append history to the transactions that lie on cycles.
 
-Of lists whose order nobody contradicts, the dependencies know all that monotonic atomic view, read atomicity and causality ask
-for (`weak.py`).  Say that C read `x` as A left it, although B, which wrote `x` too, was visible to it.  Either B's version came before
-A's: then `ww` edges lead from B to A, and say what the level says.  Or it came after: then an `rw` edge and `ww` edges lead from C to B,
-and since the path by which B is visible to C is one of dependencies as well, both are on a cycle.  So a history without cycles of
-dependencies and sessions has these levels; one with cycles has them if and only if the transactions on these have, together with those
-from which they read.  What a few of a hundred thousand did is then decided in no time.
+If the list orders are undisputed, the dependency graph contains everything that the levels in `weak.py` need.  Suppose that C read `x` from
+A while B, another writer of `x`, was visible to C.  If B's version precedes A's, `ww` edges already lead from B to A, as the level
+requires.  Otherwise an `rw` edge and `ww` edges lead from C to B.  The path that makes B visible to C closes a cycle.
+
+A history without cycles of dependency and session edges therefore satisfies these levels.  Any other history satisfies them if and only if
+the transactions on cycles do, together with the transactions that they read from.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ __all__ = ["Excerpt"]
 
 
 class Excerpt(Transactions):
-    """These transactions of a history, given by their numbers, and those from which they read, of whose own reads nothing is known."""
+    """A subhistory: the committed transactions in `numbers`, plus the transactions that they read from, without those writers' reads."""
 
     def __init__(self, whole: Transactions, numbers: Iterable[int]) -> None:
         chosen = {number for number in numbers if whole.committed(number)}
@@ -40,16 +40,16 @@ class Excerpt(Transactions):
                     self.dependencies.add(place, places[edge >> SHIFT], WW)
 
     def why(self, source: int, target: int, kind: int) -> Why:
-        """What the whole history says."""
+        """Explain an edge using the whole history."""
         return self._whole.why(self._numbers[source], self._numbers[target], kind)
 
     def layers(self) -> Mapping[Value, Sequence[int]]:
-        """Those of the whole history that were chosen."""
+        """Return the layers of the whole history, restricted to this subhistory."""
         places = self._places
         return {key: [places[number] for number in row if number in places] for key, row in self._whole.layers().items()}
 
     def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
-        """What a chosen transaction read of others."""
+        """Return the external reads of a chosen transaction, or [] for one that is included only as a writer."""
         if self._numbers[number] not in self._chosen:
             return []
         reads = self._whole.observed(self._numbers[number], early=early)

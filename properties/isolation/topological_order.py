@@ -1,11 +1,11 @@
-"""An order of events that is kept while things are found that must come before others, and while such findings are taken back.
+"""A topological order that is maintained while edges are added and removed.
 
-Each event has a place, and every edge leads to a later one.  A new edge that leads backwards only concerns the events between its ends:
-those that its target leads to move behind those that lead to its source, all within the places that they had together.  Where the target
-leads to the source there is no such order, and the way from one to the other says why.  An edge that is taken back needs no moves.
+Every edge leads to a later position.  A new backward edge affects only the events between its ends.  The descendants of its target move
+after the ancestors of its source, reusing the same positions.  If the target reaches the source, the edge would close a cycle.  Removing an
+edge moves nothing.
 
-Source: Pearce & Kelly 2006, "A Dynamic Topological Sort Algorithm for Directed Acyclic Graphs".  Cost of an edge: the events between its
-ends that it concerns, and their edges.
+Source: Pearce & Kelly 2006, "A Dynamic Topological Sort Algorithm for Directed Acyclic Graphs".  Cost per edge: the affected events and
+their edges.
 """
 
 from __future__ import annotations
@@ -17,10 +17,9 @@ __all__ = ["Sequence"]
 
 
 class Sequence:
-    """Events 0 to n - 1 in an order that respects `successors`, and the `hints`, earliest first, as far as these leave it open.
+    """A dynamic topological order of events 0 to n - 1.  The initial order breaks ties by the lowest hint.
 
-    If there is none, `circle` has events that lead to one another, and nothing else may be asked.  `steps` counts the events that were
-    looked at.
+    If the initial graph is cyclic, `circle` holds a cycle and no method may be called.  `steps` counts the events examined.
     """
 
     def __init__(self, successors: list[list[int]], hints: Row[int]) -> None:
@@ -29,14 +28,14 @@ class Sequence:
         for source, targets in enumerate(successors):
             for target in targets:
                 self.predecessors[target].append(source)
-        self.events = self._sorted(hints)
-        self.circle = self._circle()
+        self.events = self._sort(hints)
+        self.circle = self._find_cycle()
         self.places = [0] * len(successors)
         for place, event in enumerate(self.events):
             self.places[event] = place
         self.steps = 0
 
-    def _sorted(self, hints: Row[int]) -> list[int]:
+    def _sort(self, hints: Row[int]) -> list[int]:
         waiting = [*map(len, self.predecessors)]
         ready = [(hints[event], event) for event, count in enumerate(waiting) if not count]
         heapify(ready)
@@ -50,8 +49,8 @@ class Sequence:
                     heappush(ready, (hints[target], target))
         return found
 
-    def _circle(self) -> list[int]:
-        """What is not in the order follows something that is not either."""
+    def _find_cycle(self) -> list[int]:
+        """Return a cycle, or [] if there is none.  Every unsorted event has an unsorted predecessor, so walking backward finds one."""
         left = {*range(len(self.successors))}.difference(self.events) if len(self.events) < len(self.successors) else ()
         trail = dict.fromkeys([min(left)]) if left else {}
         while trail:
@@ -63,33 +62,33 @@ class Sequence:
         return []
 
     def way(self, start: int, end: int) -> list[int] | None:
-        """The events on a way from one to another, both included; None if there is none."""
+        """Return the events on a path from `start` to `end`, inclusive, or None if there is no path."""
         places, successors = self.places, self.successors
         last = places[end]
         if places[start] >= last:
             return [start] if start == end else None
-        came = {start: start}
+        parents = {start: start}
         found = [start]
         for event in found:
             for target in successors[event]:
-                if places[target] <= last and target not in came:
-                    came[target] = event
+                if places[target] <= last and target not in parents:
+                    parents[target] = event
                     if target == end:
                         self.steps += len(found)
-                        return _traced(came, end)
+                        return _trace_back(parents, end)
                     found.append(target)
         self.steps += len(found)
         return None
 
     def put(self, source: int, target: int) -> list[tuple[int, int]]:
-        """An edge, whose target does not lead to its source; returns the events that moved, and where each was before."""
+        """Add an edge that closes no cycle.  Return (event, old position) for each event that was repositioned."""
         moved = self._move(source, target) if self.places[source] > self.places[target] else []
         self.successors[source].append(target)
         self.predecessors[target].append(source)
         return moved
 
     def take_back(self, source: int, target: int) -> None:
-        """Undo an edge, which most often is the latest of its ends."""
+        """Remove an edge.  This is fastest for the most recently added edge."""
         for row, event in ((self.successors[source], target), (self.predecessors[target], source)):
             if row[-1] == event:
                 row.pop()
@@ -97,24 +96,24 @@ class Sequence:
                 row.remove(event)
 
     def _move(self, source: int, target: int) -> list[tuple[int, int]]:
-        """Let what `target` leads to stand behind what leads to `source`."""
+        """Move the descendants of `target` after the ancestors of `source`."""
         places, events = self.places, self.events
         first, last = places[target], places[source]
         later = [target]
-        met = {target}
+        visited = {target}
         for event in later:
             for other in self.successors[event]:
-                if places[other] < last and other not in met:
-                    met.add(other)
+                if places[other] < last and other not in visited:
+                    visited.add(other)
                     later.append(other)
         earlier = [source]
-        met.add(source)
+        visited.add(source)
         for event in earlier:
             for other in self.predecessors[event]:
-                if places[other] > first and other not in met:
-                    met.add(other)
+                if places[other] > first and other not in visited:
+                    visited.add(other)
                     earlier.append(other)
-        self.steps += len(met)
+        self.steps += len(visited)
         moved = sorted(earlier, key=places.__getitem__) + sorted(later, key=places.__getitem__)
         before = [(event, places[event]) for event in moved]
         for place, event in zip(sorted([place for _event, place in before]), moved, strict=True):
@@ -123,9 +122,9 @@ class Sequence:
         return before
 
 
-def _traced(came: dict[int, int], end: int) -> list[int]:
+def _trace_back(parents: dict[int, int], end: int) -> list[int]:
     found = [end]
-    while came[end] != end:
-        end = came[end]
+    while parents[end] != end:
+        end = parents[end]
         found.append(end)
     return found[::-1]

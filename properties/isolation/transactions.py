@@ -1,9 +1,11 @@
-"""Transactions: what an operation must look like to be one, and what every workload needs to know of them.
+"""The format of transactions, and the base class of the transactional workloads.
 
-A transaction is an operation with function `txn`.  Its argument is a tuple of micro-operations `(f, key, value)`, as Jepsen records
-them: `("append", "x", 5)`, `("w", "x", 5)`, `("r", "x", None)`.  The result of one that ended `ok` is the same with what was read
-filled in; where nothing is read it may be None.  One that ended `fail` certainly did not commit.  One that ended `info` may
-have: what it read is unknown, and it counts as committed once somebody saw one of its writes.
+A transaction is an operation with the function `txn`.  As in Jepsen, its argument is a tuple of micro-operations `(f, key, value)`, such as
+`("append", "x", 5)`, `("w", "x", 5)` or `("r", "x", None)`.  The outcome is one of:
+
+- `ok`: the result repeats the argument with the read values filled in.  It may be None if there are no reads.
+- `fail`: the transaction did not commit.
+- `info`: the transaction may have committed.  Its reads are unknown, and it counts as committed once one of its writes is read.
 """
 
 from __future__ import annotations
@@ -23,9 +25,9 @@ __all__ = ["AmbiguityError", "Transactions", "Unread"]
 
 
 class AmbiguityError(HistoryError):
-    """Two writes of one value to one key: nobody can tell from a read which of them it saw.
+    """A value was written twice to one key, so a read of it does not identify the writer.
 
-    `keys` are all keys of which that is so, `writers` the ids of those who wrote the value that the message names.
+    `keys` lists all affected keys.  `writers` holds the ids of the operations that wrote the value named in the message.
     """
 
     def __init__(self, message: str, keys: Sequence[Value], writers: Sequence[int]) -> None:
@@ -35,7 +37,7 @@ class AmbiguityError(HistoryError):
 
 
 class Unread:
-    """A version that nobody read, and that equals no other one, whatever was written."""
+    """A version that was never read.  It is unequal to every other version, even one with the same value."""
 
     def __init__(self, value: Value) -> None:
         self._value = value
@@ -45,12 +47,12 @@ class Unread:
 
 
 class Transactions(ABC):
-    """The transactions of a history, numbered from 0 in the order of their invocations, and what is to be said of them.
+    """The transactions of a history, numbered from 0 in invocation order, with their dependency graph and anomalies.
 
-    `pending` are those with an unknown outcome of which nobody saw yet that they committed.
+    `pending` holds the transactions of unknown outcome that are not yet known to have committed.
 
     Raises:
-        UnknownFunctionError: an operation is no transaction.
+        UnknownFunctionError: An operation is not a `txn`.
     """
 
     def __init__(self, workload: str, write: str, operations: Iterable[Operation]) -> None:
@@ -69,13 +71,13 @@ class Transactions(ABC):
                 raise UnknownFunctionError(workload, operation.function, "txn")
             end = operation.completed
             if operation.outcome is not OK:
-                end = self._not_ok(number, operation)
+                end = self._record_outcome(number, operation)
             completed.append(NEVER if end is None else end)
         self.dependencies = Dependencies(invoked, completed)
         self.findings = Findings()
 
-    def _not_ok(self, number: int, operation: Operation) -> int | None:
-        """Note how a transaction ended; when it did, if anybody saw that."""
+    def _record_outcome(self, number: int, operation: Operation) -> int | None:
+        """Record a failed or unknown outcome.  Return the completion index, or None if the outcome is unknown."""
         if operation.outcome is FAIL:
             self.aborted.add(number)
             return operation.completed
@@ -84,65 +86,65 @@ class Transactions(ABC):
 
     @property
     def ordered(self) -> bool:
-        """True if the dependencies hold all that reads show of the order of versions, and no two reads contradict each other."""
+        """True if the graph contains the whole observed version order and no two reads contradict each other."""
         return False
 
     @abstractmethod
     def why(self, source: int, target: int, kind: int) -> Why:
-        """Why there is an edge between two transactions."""
+        """Explain the edge from `source` to `target`."""
 
     @abstractmethod
     def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
-        """What a transaction that ended ok read of others, in its order: keys, and who wrote what was there (or `BEGINNING`).
+        """Return (key, writer) for each external read of an ok transaction, in order.  The writer of an initial value is `BEGINNING`.
 
-        If `early`, only what it read of a key before it wrote it itself.
-
-        Reads of what nobody wrote, or of what was aborted, say nothing of any order, so they are left out.
+        If `early` is true, omit reads that follow the transaction's own write to the key.  Garbage reads and aborted reads imply no order,
+        so they are always omitted.
         """
 
     def layers(self) -> Mapping[Value, Sequence[int]]:
-        """Who wrote the versions of each key, in order, if each holds the ones before it; keys whose versions replace them have none."""
+        """Return the ordered writers of each key whose versions contain the earlier ones.  Lists have such keys, and registers do not."""
         return {}
 
     def written(self, number: int) -> dict[Value, None]:
-        """The keys that a transaction wrote."""
-        asked: Any = self.operations[number].argument
-        return {part[1]: None for part in asked if part[0] == self.write}
+        """Return the keys that a transaction wrote, as an ordered set."""
+        requested: Any = self.operations[number].argument
+        return {part[1]: None for part in requested if part[0] == self.write}
 
     def committed(self, number: int) -> bool:
-        """True if the transaction is known to have committed."""
+        """Return True if the transaction is known to have committed."""
         return number not in self.aborted and number not in self.pending
 
     def name(self, number: int) -> str:
-        """How sentences call a transaction: by the id of its operation."""
+        """Return the transaction's name in explanations: `T` and its operation id."""
         return f"T{self.operations[number].id}"
 
     def note(self, kind: str, numbers: Sequence[int], sentence: str, **values: Value) -> None:
-        """Put an anomaly that is no cycle down, with the transactions that it is about, the decisive one last.
+        """Record an anomaly that is not a cycle.  `numbers` lists the transactions involved, with the decisive one last.
 
-        `sentence` calls them `{0}`, `{1}`, and values by their names; it is only put together for those that are told in full.
+        `sentence` is a format string in which `{0}`, `{1}` are the transactions and named fields are `values`.  It is formatted only for
+        the examples that are kept.
         """
         if self.findings.wants(kind):
             around = [values["item"]] if "item" in values else []
-            told = {name: shown(value, *around) for name, value in values.items()}
-            said = sentence.format(*map(self.name, numbers), **told)
+            returned = {name: shown(value, *around) for name, value in values.items()}
+            said = sentence.format(*map(self.name, numbers), **returned)
             self.findings.keep(Anomaly(kind, (f"{said}.",), tuple(self.operations[number].id for number in dict.fromkeys(numbers))))
 
     def refuse_ambiguous(self, keys: Iterable[Value]) -> dict[Value, dict[Value, list[int]]]:
-        """Refuse those of these keys of which somebody read a value that is not unique; else who wrote which value, by key.
+        """Check that no repeated value of `keys` was read.  Return the writers of each value, by key.
 
         Raises:
-            AmbiguityError: there are such keys; says which transactions wrote a value of the first.
+            AmbiguityError: A repeated value was read.  The error names the first such key.
         """
         writers: dict[Value, dict[Value, list[int]]] = {key: {} for key in keys}
         read: dict[Value, set[Value]] = {key: set() for key in writers}
         for number, operation in enumerate(self.operations):
-            asked: Any = operation.argument
-            told: Any = operation.result if operation.ok else None
-            for function, key, value in asked:
+            requested: Any = operation.argument
+            returned: Any = operation.result if operation.ok else None
+            for function, key, value in requested:
                 if function == self.write and key in writers:
                     writers[key].setdefault(value, []).append(number)
-            for function, key, value in told or ():
+            for function, key, value in returned or ():
                 if function == READ and key in read:
                     read[key].update(value or () if self.write == "append" else (value,))
         ambiguous: dict[Value, tuple[Value, list[int]]] = {}
@@ -160,12 +162,12 @@ class Transactions(ABC):
         return writers
 
     def malformed(self, operation: Operation) -> SpecificationError:
-        """The error for a transaction that cannot be understood: which, and what is wrong with it."""
-        said = f"{self.workload}: operation {operation.id} of process {operation.process}: {self._fault(operation)}"
+        """Return an error that names a malformed transaction and describes its defect."""
+        said = f"{self.workload}: operation {operation.id} of process {operation.process}: {self._describe_defect(operation)}"
         return SpecificationError(said).about(operation)
 
     def unhashable(self) -> SpecificationError | None:
-        """The error for the first transaction that holds something mutable; None if none does."""
+        """Return the error for the first transaction that contains an unhashable key or value, or None."""
         for operation in self.operations:
             try:
                 hash((operation.argument, operation.result))
@@ -173,21 +175,21 @@ class Transactions(ABC):
                 return self.malformed(operation)
         return None
 
-    def _fault(self, operation: Operation) -> str:
-        asked, told = operation.argument, operation.result
-        if not isinstance(asked, tuple):
-            return f"the argument of a transaction is a tuple of micro-operations (f, key, value), not {render(asked)}"
-        for one in asked:
-            if wrong := self._micro_fault(one):
+    def _describe_defect(self, operation: Operation) -> str:
+        requested, returned = operation.argument, operation.result
+        if not isinstance(requested, tuple):
+            return f"the argument of a transaction is a tuple of micro-operations (f, key, value), not {render(requested)}"
+        for one in requested:
+            if wrong := self._describe_micro_op_defect(one):
                 return wrong
         if operation.outcome is not OK:
             return UNHASHABLE
-        if not isinstance(told, tuple):
-            return f"it ended ok, so its result must be its micro-operations with what they read, not {render(told)}"
-        if len(told) != len(asked):
-            return f"its result has {len(told)} micro-operations and its argument {len(asked)}"
-        for one, other in zip(asked, told, strict=True):
-            if wrong := self._micro_fault(other):
+        if not isinstance(returned, tuple):
+            return f"it ended ok, so its result must be its micro-operations with what they read, not {render(returned)}"
+        if len(returned) != len(requested):
+            return f"its result has {len(returned)} micro-operations and its argument {len(requested)}"
+        for one, other in zip(requested, returned, strict=True):
+            if wrong := self._describe_micro_op_defect(other):
                 return wrong
             if one[:2] != other[:2] or (one[0] == self.write and one != other):
                 return f"its argument has {render(one)} where its result has {render(other)}"
@@ -195,7 +197,7 @@ class Transactions(ABC):
                 return f"{render(other)} must have read a tuple, or None for an empty list"
         return UNHASHABLE
 
-    def _micro_fault(self, one: Value) -> str:
+    def _describe_micro_op_defect(self, one: Value) -> str:
         if not isinstance(one, tuple) or len(one) != 3:
             return f"a micro-operation is a triple (f, key, value), not {render(one)}"
         if one[0] not in (self.write, READ):

@@ -1,9 +1,8 @@
-"""Versions that hold the ones before them, as nodes of their own.
+"""Graph nodes for list versions, each of which contains all earlier versions.
 
-Who reads a list sees everybody who appended to it so far, and not only who appended last.  Said of each reader by itself that would take
-readers times elements.  So a version is a **node**: the version before it leads there, and whoever made the difference, and from there it
-goes to the readers.  Only versions that somebody read need one, and the first is its writer.  A write to a register replaces what was
-there, so registers have no such nodes, and their readers see the writer alone.
+A reader of a list sees every earlier appender.  Direct edges would cost readers times elements, so each version that was read gets a node.
+Edges lead to the node from the previous version and from the writers of the new elements, and from the node to its readers.  A key's first
+version uses its writer's node.  A register write replaces the old value, so registers need no such nodes.
 
 Cost: linear in the versions and their readers.
 """
@@ -16,10 +15,9 @@ __all__ = ["Layers"]
 
 
 class Layers:
-    """Nodes from number `count` on, for versions that were read, which `reads` names by key and writer.
+    """Nodes, numbered from `count`, for the versions that `reads` names by (key, writer).
 
-    `rows` has for each key who wrote its versions, each on top of those before; keys whose versions replace each other have none.
-    `predecessors` are those of the new nodes.
+    `rows` gives the ordered writers of each list key.  `predecessors` holds the predecessors of each new node.
     """
 
     def __init__(self, rows: Mapping[Hashable, Sequence[int]], reads: Iterable[tuple[Hashable, int]], count: int) -> None:
@@ -32,17 +30,17 @@ class Layers:
             if writer in self._places.get(key, ()):
                 read[key].add(self._places[key][writer])
         for key, places in read.items():
-            row, below, latest = rows[key], 1, rows[key][:1]  # `latest` holds the node of the version before
+            row, below, latest = rows[key], 1, rows[key][:1]  # `latest` holds the previous version's node
             for place in sorted(places - {0}):
                 self._nodes[key, row[place]] = count + len(self.predecessors)
                 self.predecessors.append([*latest, *row[below : place + 1]])
                 below, latest = place + 1, [count + len(self.predecessors) - 1]
 
     def node(self, key: Hashable, writer: int) -> int:
-        """What stands for a version: a node of its own, or its writer's."""
+        """Return the node of a version, or its writer if the version has no node."""
         return self._nodes.get((key, writer), writer)
 
     def seen(self, key: Hashable, writer: int) -> Sequence[int]:
-        """Everybody who is seen in a key by those who read it as `writer` left it, who comes last."""
+        """Return the writers visible to a reader of this version, ending with `writer`."""
         place = self._places.get(key, {}).get(writer)
         return (writer,) if place is None else self._rows[key][: place + 1]

@@ -1,22 +1,22 @@
-"""The question whether some transactions can have seen each other as a level promises that has no single order for all of them.
+"""Search for a visibility relation, for the isolation levels that need no total order.
 
-Consistent view, parallel snapshot isolation and cursor stability do not ask that transactions fit into one order.  They ask who **saw**
-whom: whoever read something of another, or of somebody who saw it; of two that wrote the same key the later one the earlier; and
-with sessions, each transaction those before it.  That must be an order, if only a partial one, and what somebody read must be the newest
-that he saw.  (Adya 1999, section 4.3; Cerone & Gotsman 2016: no cycle has fewer than two `rw` edges.)  Cursor stability asks the latter
-only of those who then write the key.
+Consistent view, parallel snapshot isolation and cursor stability constrain which transactions *see* each other.  Visibility is transitive.
+A reader sees the writer that it read from, and the later of two writers of a key sees the earlier.  With sessions, a transaction also sees
+its session's earlier transactions.
 
-What has to be found is the order of those who wrote the same key.  Where R read `x` as W left it, and X wrote `x` too,
+Visibility must be a partial order, and each read must return the newest visible version.  Equivalently, no cycle has fewer than two `rw`
+edges (Adya 1999, section 4.3; Cerone & Gotsman 2016).  Cursor stability requires the newest version only if the reader then writes the key.
 
-- if R saw X, X came before W;
-- if R wrote `x` as well and X came after W, R came before X.
+The unknown is the order of each key's writers.  If R read `x` from W, and X also wrote `x`:
 
-What follows so is put down until nothing new does, or until somebody would have seen himself.  Then the rest is guessed, in the order of
-time as far as possible.  If the guess is right, there is an order.  Else two that it put in order without need, and that are part of what
-is wrong with it, are tried in both orders.
+- If R sees X, then X precedes W.
+- If R also wrote `x` and X follows W, then R precedes X.
 
-**It is complete**, since each step leaves one pair less.  Who saw whom is a set of bits per transaction, so a pass takes n^2 / 64 steps in
-all, which are quick; there is a budget of them.
+These rules are applied until nothing changes or a cycle appears.  The remaining order is then guessed, following real time where possible.
+If the guess fails, the search picks a guessed pair that contributed to the failure and tries both orders.  The search is complete, because
+each branch fixes one more pair.
+
+Cost: visibility is one bit set per transaction, so a pass takes about n^2 / 64 word operations.  The search has a budget.
 """
 
 from __future__ import annotations
@@ -34,23 +34,23 @@ from .weak import Commits
 
 __all__ = ["Sights"]
 
-MOST = 20_000
-"""Transactions up to which this is tried: the bits of more take too much memory."""
+MAX_TRANSACTIONS = 20_000
+"""The maximum number of transactions.  Larger bit sets would take too much memory."""
 
 WORK, OVERHEAD = 1 << 33, 5_000
-"""Bits that may be looked at before this gives up, some seconds, and those that a transaction counts as in each pass."""
+"""The search budget in bits (a few seconds of work), and the fixed cost in bits of one transaction in one pass."""
 
-DEEPEST = 300
-"""How many choices may depend on each other."""
+MAX_DEPTH = 300
+"""The maximum depth of nested decisions."""
 
 AT_ONCE = 16
-"""How many conclusions from one read are drawn in one pass: most others follow from them."""
+"""The maximum number of edges that one rule derives from one read in one pass.  Most others follow by transitivity."""
 
 Edge: TypeAlias = tuple[int, int]
 
 
 class Read(NamedTuple):
-    """Who read which key from whom; `updates` if he then wrote it."""
+    """A read of `key` from `writer`.  `updates` is True if the reader then wrote the key."""
 
     reader: int
     key: Value
@@ -59,14 +59,14 @@ class Read(NamedTuple):
 
 
 class Refuted(NamedTuple):
-    """Why something cannot be: edges that were tried and not concluded, and who is involved."""
+    """The cause of a conflict: the decided edges that it depends on, and the transactions involved."""
 
     choices: frozenset[Edge]
     involved: frozenset[int]
 
 
 class Sights:
-    """Some transactions, by their numbers, and whether they can have seen each other as was promised."""
+    """A search for a visibility relation over the transactions `numbers` that satisfies an isolation level."""
 
     def __init__(self, commits: Commits, promise: Promise, numbers: Sequence[int]) -> None:
         self.commits = commits
@@ -78,8 +78,8 @@ class Sights:
         self._successors: list[list[int]] = [[] for _ in self.numbers]
         self._writers: dict[Value, int] = {}
         self._reads: list[Read] = []
-        self._trail: list[Edge] = []  # what was put down beyond what is known
-        self._needs: dict[Edge, tuple[int, Edge | None]] = {}  # of each: after how many others, and who had to have been seen by whom
+        self._trail: list[Edge] = []  # derived and decided edges, in order
+        self._needs: dict[Edge, tuple[int, Edge | None]] = {}  # per edge: its trail index and premise
         self._spent = 0
         self._refuted = Refuted(frozenset(), frozenset())
         last: dict[int, int] = {}
@@ -105,53 +105,53 @@ class Sights:
             self._reads = [read for read in self._reads if read.updates]
 
     def possible(self) -> bool | None:
-        """Whether they can; None if that is not known within the budget."""
-        return self._decide() if len(self.numbers) <= MOST else None
+        """Return whether a valid relation exists, or None if the search exceeds its limits."""
+        return self._decide() if len(self.numbers) <= MAX_TRANSACTIONS else None
 
     def involved(self) -> list[int]:
-        """If they cannot: transactions that cannot among themselves."""
+        """Return a subset of the transactions that has no valid relation.  Call this after `possible` returns False."""
         return sorted(self.numbers[place] for place in self._refuted.involved)
 
     def _decide(self, deep: int = 0) -> bool | None:
-        """The same, given what was put down, and so many choices; if they cannot, `_refuted` says what that needs."""
-        before, length = self._conclude(), len(self._trail)
+        """Search from the current edges at decision depth `deep`.  On returning False, leave the cause in `_refuted`."""
+        before, length = self._propagate(), len(self._trail)
         if before is None:
             return False
-        doubtful = self._doubtful(before)
-        if doubtful is None:
+        guessed = self._try_guess(before)
+        if guessed is None:
             return True
-        found = Refuted(frozenset(), frozenset(doubtful))
-        for edge in (doubtful[::-1], doubtful):
-            if self._spent > WORK or deep == DEEPEST:
+        found = Refuted(frozenset(), frozenset(guessed))
+        for edge in (guessed[::-1], guessed):
+            if self._spent > WORK or deep == MAX_DEPTH:
                 return None
-            self._put(edge, None)
+            self._add_edge(edge, None)
             possible = self._decide(deep + 1)
-            self._take_back(length)
+            self._undo(length)
             if possible is not False:
                 return possible
-            if edge not in self._refuted.choices:  # then it is wrong whatever comes first
+            if edge not in self._refuted.choices:  # the conflict does not depend on this decision
                 return False
             found = Refuted(found.choices | self._refuted.choices - {edge}, found.involved | self._refuted.involved)
         self._refuted = found
         return False
 
-    # -- what follows -----------------------------------------------------------------------------------
+    # -- propagation ------------------------------------------------------------------------------------
 
-    def _conclude(self) -> list[int] | None:
-        """For each transaction the bits of those that it saw, once nothing new follows; None if one would have seen itself."""
+    def _propagate(self) -> list[int] | None:
+        """Apply the rules to a fixed point.  Return each transaction's visible set as bits, or None if there is a cycle."""
         while True:
             closure = self._closure()
             if closure is None:
                 return None
             before, after = closure
-            found = dict(self._further(before, after))
+            found = dict(self._derive(before, after))
             if not found:
                 return before
             for edge, need in found.items():
-                self._put(edge, need)
+                self._add_edge(edge, need)
 
     def _closure(self) -> tuple[list[int], list[int]] | None:
-        """Whom each saw, and who saw each."""
+        """Return the ancestors and descendants of each transaction as bit sets, or None if there is a cycle."""
         successors = self._successors
         count = len(successors)
         self._spent += count * (count + OVERHEAD)
@@ -169,50 +169,50 @@ class Sights:
                 if not waiting[target]:
                     order.append(target)
         if len(order) < count:
-            self._blame()
+            self._analyse_conflict()
             return None
         for place in reversed(order):
             for target in successors[place]:
                 after[place] |= after[target] | 1 << target
         return before, after
 
-    def _further(self, before: Sequence[int], after: Sequence[int]) -> Iterator[tuple[Edge, Edge]]:
-        """Edges that are not known yet, each with who must have been seen by whom for it to follow."""
+    def _derive(self, before: Sequence[int], after: Sequence[int]) -> Iterator[tuple[Edge, Edge]]:
+        """Yield each newly derivable edge with its premise, a pair in which the first transaction is visible to the second."""
         for reader, key, writer, updates in self._reads:
             others = self._writers[key] & ~(1 << reader) if key in self._writers else 0
             if writer == BEGINNING:
-                for other in _places(before[reader] & others):
+                for other in _set_bits(before[reader] & others):
                     yield (reader, other), (other, reader)
-                for other in _places(others & ~after[reader]) if updates else ():
+                for other in _set_bits(others & ~after[reader]) if updates else ():
                     yield (reader, other), (reader, reader)
                 continue
             others &= ~(1 << writer)
-            for other in _places(before[reader] & others & ~before[writer]):
+            for other in _set_bits(before[reader] & others & ~before[writer]):
                 yield (other, writer), (other, reader)
-            for other in _places(after[writer] & others & ~after[reader]) if updates else ():
+            for other in _set_bits(after[writer] & others & ~after[reader]) if updates else ():
                 yield (reader, other), (writer, other)
 
-    def _put(self, edge: Edge, need: Edge | None) -> None:
+    def _add_edge(self, edge: Edge, need: Edge | None) -> None:
         self._needs[edge] = len(self._trail), need
         self._trail.append(edge)
         self._successors[edge[0]].append(edge[1])
 
-    def _take_back(self, length: int) -> None:
+    def _undo(self, length: int) -> None:
         while len(self._trail) > length:
             source, target = self._trail.pop()
             self._successors[source].pop()
             del self._needs[source, target]
 
-    # -- what is guessed --------------------------------------------------------------------------------
+    # -- guessing ---------------------------------------------------------------------------------------
 
-    def _doubtful(self, before: Sequence[int]) -> Edge | None:
-        """Two of which the guess put one before the other, and which may be why it is wrong; None if it is right."""
+    def _try_guess(self, before: Sequence[int]) -> Edge | None:
+        """Guess the remaining order.  Return None if the guess is valid, or else a guessed edge that contributed to its failure."""
         length = len(self._trail)
         rows = self._guess()
         for row in rows.values():
             for edge in pairwise(row):
                 if edge not in self._needs and not before[edge[1]] >> edge[0] & 1:
-                    self._put(edge, None)
+                    self._add_edge(edge, None)
         closure = self._closure()
         assert closure is not None, "a guess goes with what is known"
         found = None
@@ -221,19 +221,19 @@ class Sights:
             if writer != BEGINNING:
                 wrong &= ~(1 << writer) & ~closure[0][writer]
             if wrong:
-                other = next(_places(wrong))
+                other = next(_set_bits(wrong))
                 row = rows[key]
                 passed = row[row.index(writer) if writer != BEGINNING else row.index(other) : row.index(other) + 1]
-                way = [*pairwise(passed), *self._way(other, reader, len(self._trail))]
-                found = next(edge for edge in reversed(way) if edge in self._needs and self._needs[edge][0] >= length)
+                path = [*pairwise(passed), *self._shortest_path(other, reader, len(self._trail))]
+                found = next(edge for edge in reversed(path) if edge in self._needs and self._needs[edge][0] >= length)
                 break
-        self._take_back(length)
+        self._undo(length)
         return found
 
     def _guess(self) -> dict[Value, list[int]]:
-        """Who wrote each key, in an order that goes with what is known, and with time.
+        """Return an order of each key's writers that respects the known edges and otherwise follows real time.
 
-        Who changes what he read comes next after who wrote that, if that can be.
+        Where possible, a read-modify-write directly follows the writer that it read from.
         """
         written = [self.commits.writes[number] for number in self.numbers]
         changing = {(read.key, read.writer): read.reader for read in self._reads if read.updates}
@@ -251,7 +251,7 @@ class Sights:
                 if any(changing.get((key, latest[key]), place) != place for key in written[place]):
                     held.append(place)
                     continue
-            else:  # nobody can, so the guess will be wrong
+            else:  # every ready transaction is held back, so the guess will fail
                 place = min(held)
                 held.remove(place)
             for key in written[place]:
@@ -267,15 +267,15 @@ class Sights:
                 heapify(ready)
         return rows
 
-    # -- why not ----------------------------------------------------------------------------------------
+    # -- conflict analysis ------------------------------------------------------------------------------
 
-    def _blame(self) -> None:
-        """Put down what a circle needs."""
+    def _analyse_conflict(self) -> None:
+        """Store in `_refuted` the decisions and transactions on which a cycle depends."""
         component = min((one for one in strong_components(self._successors) if len(one) > 1), key=len)
         start = min(component)
         among = frozenset(component)
         first = next(target for target in self._successors[start] if target in among)
-        needed = dict.fromkeys([(start, first), *self._way(first, start, len(self._trail))])
+        needed = dict.fromkeys([(start, first), *self._shortest_path(first, start, len(self._trail))])
         choices = set()
         left = [*needed]
         while left:
@@ -284,32 +284,32 @@ class Sights:
             if need is None:
                 choices.add(edge)
             elif need != edge:
-                new = dict.fromkeys(one for one in self._way(*need, when) if one not in needed)
+                new = dict.fromkeys(one for one in self._shortest_path(*need, when) if one not in needed)
                 needed.update(new)
                 left += new
         seen = (place for edge in needed for place in (*edge, *(self._needs.get(edge, (0, None))[1] or ())))
         self._refuted = Refuted(frozenset(choices), frozenset(seen))
 
-    def _way(self, start: int, end: int, when: int) -> list[Edge]:
-        """Edges of a shortest way from one to another, of those that were known before so many had been put down."""
-        came = {start: start}
+    def _shortest_path(self, start: int, end: int, when: int) -> list[Edge]:
+        """Return the edges of a shortest path from `start` to `end`, using only edges added before trail index `when`."""
+        parents = {start: start}
         found = [start]
         for place in found:
-            if end in came:
+            if end in parents:
                 break
             for target in self._successors[place]:
-                if target not in came and self._needs.get((place, target), (-1, None))[0] < when:
-                    came[target] = place
+                if target not in parents and self._needs.get((place, target), (-1, None))[0] < when:
+                    parents[target] = place
                     found.append(target)
-        way: list[Edge] = []
+        path: list[Edge] = []
         while end != start:
-            way.append((came[end], end))
-            end = came[end]
-        return way[::-1]
+            path.append((parents[end], end))
+            end = parents[end]
+        return path[::-1]
 
 
-def _places(bits: int) -> Iterator[int]:
-    """The places of some bits, the last ones first, at most `AT_ONCE`."""
+def _set_bits(bits: int) -> Iterator[int]:
+    """Yield the indices of the set bits, highest first, up to `AT_ONCE` of them."""
     for _ in range(AT_ONCE):
         if not bits:
             return

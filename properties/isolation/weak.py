@@ -1,30 +1,29 @@
-"""Weak isolation, decided exactly: monotonic atomic view, read atomic and causal consistency.
+"""Decide the weak isolation levels exactly: monotonic atomic view, read atomic and causal consistency.
 
-The graph of dependencies cannot decide these levels, for two reasons.  They allow cycles in which reads are older than what the
-transaction could have seen, and ask only that reads agree with each other.  And of registers most of the order of versions is unknown:
-here any order will do that some commit order allows.  A history has the level if transactions can be put into one **commit order**
-that respects who read from whom, and in which what a transaction read is the newest of what was *visible* to it, which is
+The dependency graph cannot decide these levels.  They allow cycles caused by stale reads, and the version order of registers is mostly
+unknown.  A history satisfies a level if it has a *commit order* that respects reads-from and in which every read returns the newest
+*visible* write.  The levels differ in what is visible:
 
-=================================================  ==================================================================================
-`monotonic-atomic-view`                            what is written by those from which it had read before (Bailis et al. 2014)
-`strong-session-monotonic-atomic-view`             the same, and the commit order respects sessions
-`read-atomic`                                      what is written by those from which it reads at all, and earlier in its session
-`causal-consistency`                               what precedes it by any path of sessions and reads
-=================================================  ==================================================================================
+- `monotonic-atomic-view`: the writes of the transactions from which the reader has already read (Bailis et al. 2014).
+- `strong-session-monotonic-atomic-view`: the same, and the commit order respects sessions.
+- `read-atomic`: the writes of all transactions from which the reader reads, and of earlier ones in its session.
+- `causal-consistency`: the writes of all transactions that precede the reader by session and reads-from edges.
 
-The last three are what Biswas & Enea (2019) and AWDIT (Møldrup & Pavlogiannis, PLDI 2025) call read committed, read atomic and causal
-consistency.  Adya's read committed is weaker than theirs (two reads of one transaction may go back in time), and keeps its name here.
-Who reads a list reads from everybody who appended to it so far.  In read atomicity and causality the order of a session is always part
-(Cerone et al. 2015).  A session is a process: where an outcome is unknown the client goes on under another name, so the session ends
-there, which accuses nobody wrongly.
+Biswas & Enea (2019) and AWDIT (Møldrup & Pavlogiannis, PLDI 2025) call the last three read committed, read atomic and causal consistency.
+Killpoint keeps the name read committed for Adya's weaker level, in which a transaction's reads may go back in time.
 
-The algorithms are AWDIT's.  If somebody read `x` from A, and B, which wrote `x` too, was visible, B commits before A; the level
-holds if and only if these edges make no circle (`arbitration.py`).  For the first three, one intersection of the keys that B wrote with
-those that the reader read, the smaller of the two by steps: n^1.5 micro-operations at worst.  For causality vector clocks, n times
-sessions.  Of lists the order of versions is known in part, and is respected too.
+A list read reads from every earlier appender.  Read atomic and causal consistency always include session order (Cerone et al. 2015).  A
+session is a process.  After an unknown outcome the client continues under a new process name, so the session ends and no false violation
+results.
 
-Each level implies the one above it in the table, so a valid history is looked at once, for causality.  Transactions of unknown outcome
-count once their writes were seen; what they read is unknown, and nothing in their session follows, so both choices are exact.
+The algorithms are AWDIT's.  If a transaction read `x` from A while B, another writer of `x`, was visible, B commits before A.  The level
+holds if and only if these edges form no cycle (`arbitration.py`).  The known version order of lists is also respected.  A transaction of
+unknown outcome counts as committed once one of its writes is read.  That is exact, because its reads are unknown and its session ends
+there.
+
+Cost: the first three levels intersect B's write set with the reader's read set, which takes O(n^1.5) for n micro-operations.  Causal
+consistency uses vector clocks and takes n times sessions.  Each level implies the previous one, so a valid history needs only the causal
+check.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ from .version_nodes import Layers
 __all__ = ["WEAK", "Commits", "weak_anomaly"]
 
 SESSION, READ, VERSION = -1, -2, -3
-"""Why one transaction commits before another, where nobody's read shows it: kinds of edges for `Arbitration`."""
+"""The `Arbitration` edge kinds for session order, reads-from and known version order."""
 
 WEAK = {
     "OTV": "monotonic-atomic-view",
@@ -53,11 +52,13 @@ WEAK = {
     "fractured-read": "read-atomic",
     "causality-violation": "causal-consistency",
 }
-"""The anomalies, and the weakest level that each rules out; "observed transaction vanishes" and "fractured read" are Bailis's names."""
+"""Each weak anomaly and the weakest level that it rules out.  The names OTV (observed transaction vanishes) and fractured read are
+Bailis's.
+"""
 
 
 class Commits:
-    """What is known of a history: who wrote, who read what from whom, and sessions."""
+    """An index of a history's committed transactions: their write sets, reads-from relation and sessions."""
 
     def __init__(self, history: Transactions) -> None:
         self.history = history
@@ -69,8 +70,8 @@ class Commits:
             history.observed(number) if counts and operations[number].ok else [] for number, counts in enumerate(self.counting)
         ]
         self.layers = Layers(history.layers(), chain.from_iterable(self.reads), count)
-        nobody: dict[Value, None] = {}
-        self.writes = [history.written(number) if counts else nobody for number, counts in enumerate(self.counting)]
+        no_keys: dict[Value, None] = {}
+        self.writes = [history.written(number) if counts else no_keys for number, counts in enumerate(self.counting)]
         self.sessions = [-1] * count
         self.before = [-1] * count
         names: dict[str, int] = {}
@@ -82,10 +83,10 @@ class Commits:
                 last[session] = number
         successors = history.dependencies.successors
         self.versions = [(number, edge >> SHIFT) for number in range(count) for edge in successors[number] if edge & KIND == WW]
-        """Who is known to have written a key before whom."""
+        """The pairs of transactions that a `ww` edge orders."""
 
     def arbitration(self, *, sessions: bool) -> Arbitration:
-        """What every commit order respects."""
+        """Return the constraints on every commit order: reads-from, known version order and, optionally, session order."""
         found = Arbitration(len(self.reads))
         for number, reads in enumerate(self.reads):
             for writer in dict.fromkeys(writer for _key, writer in reads):
@@ -100,7 +101,7 @@ class Commits:
         return found
 
     def seen(self, number: int) -> Iterator[tuple[int, int]]:
-        """Whom a transaction saw by its reads, each with the place of the first of them that shows it."""
+        """Yield (read index, writer) for each transaction that `number` read from, with the first read that shows it."""
         met = {BEGINNING, number}
         for place, (key, writer) in enumerate(self.reads[number]):
             for other in reversed(self.layers.seen(key, writer)):
@@ -109,11 +110,14 @@ class Commits:
                     yield place, other
 
     def saw(self, number: int, writer: int) -> int | None:
-        """The place of the read by which a transaction saw another first; None if there is none."""
+        """Return the index of the first read in which `number` saw `writer`, or None."""
         return next((place for place, other in self.seen(number) if other == writer), None)
 
     def predecessors(self) -> list[list[int]]:
-        """For each transaction the versions that it read, and the one before it in its session; then those of versions."""
+        """Return the predecessors of each transaction and then of each version node.
+
+        A transaction's predecessors are the versions that it read and the previous transaction in its session.
+        """
         node = self.layers.node
         rows = [[*dict.fromkeys(node(key, writer) for key, writer in reads if writer != BEGINNING)] for reads in self.reads]
         for row, before in zip(rows, self.before, strict=True):
@@ -123,30 +127,33 @@ class Commits:
 
 
 def weak_anomaly(commits: Commits) -> Anomaly | None:
-    """The gravest of the anomalies of these levels; None if there is none, or if sessions and reads go in a circle, which is G1c."""
-    causal = _causal(commits)
-    if causal is not None and not _broken(causal):
+    """Return the most severe weak anomaly, or None.
+
+    If session and reads-from edges form a cycle, that is a form of G1c and is reported elsewhere.  Only OTV is checked then.
+    """
+    causal = _causal_constraints(commits)
+    if causal is not None and not _is_violated(causal):
         return None
     found: tuple[str, Arbitration] | None = None if causal is None else ("causality-violation", causal)
     steps: tuple[tuple[str, Callable[[], Arbitration]], ...] = (
-        ("fractured-read", lambda: _atomic(commits)),
-        ("OTV-process", lambda: _monotonic(commits, sessions=True)),
-        ("OTV", lambda: _monotonic(commits, sessions=False)),
+        ("fractured-read", lambda: _atomic_constraints(commits)),
+        ("OTV-process", lambda: _monotonic_constraints(commits, sessions=True)),
+        ("OTV", lambda: _monotonic_constraints(commits, sessions=False)),
     )
     for kind, look in steps if causal is not None else steps[2:]:
         arbitration = look()
-        if not _broken(arbitration):
+        if not _is_violated(arbitration):
             break
         found = kind, arbitration
-    return None if found is None else _told(commits, *found)
+    return None if found is None else _build_anomaly(commits, *found)
 
 
-def _broken(arbitration: Arbitration) -> bool:
+def _is_violated(arbitration: Arbitration) -> bool:
     return arbitration.vanished is not None or arbitration.circular()
 
 
-def _monotonic(commits: Commits, *, sessions: bool) -> Arbitration:
-    """Whatever a transaction read from somebody is followed by reads that see all that somebody wrote."""
+def _monotonic_constraints(commits: Commits, *, sessions: bool) -> Arbitration:
+    """Return the constraints of monotonic atomic view: after a read from a transaction, later reads see all of its writes."""
     found = commits.arbitration(sessions=sessions)
     for number, reads in enumerate(commits.reads):
         if len(reads) < 2:
@@ -156,8 +163,8 @@ def _monotonic(commits: Commits, *, sessions: bool) -> Arbitration:
             places.setdefault(key, []).append(place)
         changes = {key: _changes(row, reads) for key, row in places.items() if len(row) > 1}
         for place, seen in commits.seen(number):
-            for key in _common(commits.writes[seen], places):
-                # Later reads of the key follow from the first that is of somebody else.
+            for key in _shared_keys(commits.writes[seen], places):
+                # Only the first later read from another writer needs an edge.  The rest follow by transitivity.
                 row = places[key]
                 at = bisect_right(row, place)
                 if at < len(row) and reads[row[at]][1] == seen:
@@ -168,7 +175,7 @@ def _monotonic(commits: Commits, *, sessions: bool) -> Arbitration:
 
 
 def _changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
-    """For each read of a key the next one of it that saw another's version, by their numbers."""
+    """Return, for each read in `row`, the index in `row` of the next read from a different writer."""
     found = [len(row)] * len(row)
     for at in reversed(range(len(row) - 1)):
         same = reads[row[at]][1] == reads[row[at + 1]][1]
@@ -176,8 +183,8 @@ def _changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
     return found
 
 
-def _atomic(commits: Commits) -> Arbitration:
-    """A transaction sees all or nothing of another, and all of its session's earlier ones."""
+def _atomic_constraints(commits: Commits) -> Arbitration:
+    """Return the constraints of read atomic: a transaction sees all or none of another's writes, and all earlier writes of its session."""
     found = commits.arbitration(sessions=True)
     latest: list[dict[Value, int]] = [{} for _ in range(max(commits.sessions, default=-1) + 1)]
     for number, reads in enumerate(commits.reads):
@@ -193,7 +200,7 @@ def _atomic(commits: Commits) -> Arbitration:
                 if own.get(key, writer) != writer:
                     found.overwritten(own[key], writer, number)
         for _place, seen in commits.seen(number):
-            for key in _common(commits.writes[seen], writers):
+            for key in _shared_keys(commits.writes[seen], writers):
                 for writer in writers[key]:
                     if writer != seen:
                         found.overwritten(seen, writer, number)
@@ -201,8 +208,8 @@ def _atomic(commits: Commits) -> Arbitration:
     return found
 
 
-def _causal(commits: Commits) -> Arbitration | None:
-    """Everything on a path to a transaction is visible to it.  None: paths go in a circle."""
+def _causal_constraints(commits: Commits) -> Arbitration | None:
+    """Return the constraints of causal consistency, or None if session and reads-from edges form a cycle."""
     found = commits.arbitration(sessions=True)
     marks = ((number, key, number) for number, keys in enumerate(commits.writes) for key in keys)
     node = commits.layers.node
@@ -210,28 +217,28 @@ def _causal(commits: Commits) -> Arbitration | None:
     return found if Visibility(commits.predecessors(), commits.sessions).edges(reads, marks, found) else None
 
 
-def _common(keys: dict[Value, None], others: dict[Value, list[int]]) -> Iterator[Value]:
-    """The keys in both, by steps through the smaller."""
+def _shared_keys(keys: dict[Value, None], others: dict[Value, list[int]]) -> Iterator[Value]:
+    """Yield the keys present in both mappings, iterating over the smaller one."""
     if len(keys) <= len(others):
         return (key for key in keys if key in others)
     return (key for key in others if key in keys)
 
 
-# -- words --------------------------------------------------------------------------------------------
+# -- explanations -------------------------------------------------------------------------------------
 
 
-def _told(commits: Commits, kind: str, arbitration: Arbitration) -> Anomaly:
-    """An anomaly in words."""
-    words = Words(commits, kind)
+def _build_anomaly(commits: Commits, kind: str, arbitration: Arbitration) -> Anomaly:
+    """Build the `Anomaly` for a violated set of constraints."""
+    formatter = EdgeFormatter(commits, kind)
     edges = arbitration.circle()
     if edges is None:
         assert arbitration.vanished is not None
         write, reader = arbitration.vanished
-        edges = [*words.way(write, reader), (reader, write, reader)]
+        edges = [*formatter.way(write, reader), (reader, write, reader)]
     operations = commits.history.operations
-    because = [words.why(*edge) for edge in edges]
+    because = [formatter.why(*edge) for edge in edges]
     steps = tuple(
-        Step(operations[source].id, operations[target].id, words.kind(source, why), reason.said, reason.key)
+        Step(operations[source].id, operations[target].id, formatter.kind(source, why), reason.said, reason.key)
         for (source, target, why), reason in zip(edges, because, strict=True)
     )
     involved = dict.fromkeys([source for source, _target, _why in edges] + [why for *_ends, why in edges if why >= 0])
@@ -239,19 +246,19 @@ def _told(commits: Commits, kind: str, arbitration: Arbitration) -> Anomaly:
     return Anomaly(kind, (*reasons(steps),), tuple(operations[number].id for number in involved), steps, witnesses)
 
 
-class Words:
-    """Edges in words, for one kind of anomaly."""
+class EdgeFormatter:
+    """A formatter that explains the edges of one kind of weak anomaly."""
 
     def __init__(self, commits: Commits, kind: str) -> None:
         self._commits = commits
         self._kind = kind
 
     def kind(self, source: int, why: int) -> str:
-        """What kind of edge this is."""
+        """Return the edge's kind as shown to users: process, wr, ww or rw."""
         return {SESSION: "process", READ: "wr", VERSION: "ww"}.get(why, "rw" if why == source else "ww")
 
     def why(self, source: int, target: int, why: int) -> Why:
-        """Why an edge is there."""
+        """Explain an edge."""
         history = self._commits.history
         one, other = history.name(source), history.name(target)
         if why == SESSION:
@@ -260,17 +267,17 @@ class Words:
             return history.why(source, target, WR)
         if why == VERSION:
             return history.why(source, target, WW)
-        if why == source:  # a read of what was there in the beginning
+        if why == source:  # a read of the initial value
             key = next(key for key, writer in self._commits.reads[why] if writer == BEGINNING and key in self._commits.writes[target])
             return Why(f"{one} read {shown(key)} as it was in the beginning, so {one} came before {other}, which wrote it", shown(key))
         reader = history.name(why)
         key = self._key(source, target, why)
-        seen, way = self._seen(source, why)
+        seen, way = self._explain_visibility(source, why)
         said = f"{one} wrote {shown(key)} before {other} did: {reader} read it as {other} left it, although {seen}"
         return Why(said, shown(key), tuple(history.operations[number].id for number in (why, *way)))
 
     def _key(self, write: int, later: int, reader: int) -> Value:
-        """The key of which a reader saw the later version."""
+        """Return the key that `reader` read from `later` although `write` also wrote it."""
         written = self._commits.writes[write]
         shared = [key for key, writer in self._commits.reads[reader] if writer == later and key in written]
         if self._kind.startswith("OTV"):
@@ -279,8 +286,8 @@ class Words:
             return (after or shared)[0]
         return shared[0]
 
-    def _seen(self, write: int, reader: int) -> tuple[str, Sequence[int]]:
-        """Why a write was visible to a reader, and through whom."""
+    def _explain_visibility(self, write: int, reader: int) -> tuple[str, Sequence[int]]:
+        """Return why `write` was visible to `reader`, and the transactions that the sentence names on the path."""
         history, commits = self._commits.history, self._commits
         place = commits.saw(reader, write)
         if place is not None:
@@ -291,14 +298,14 @@ class Words:
         if one.process == other.process:
             return f"{one.who} had run {history.name(write)} before", ()
         way = self._path(write, reader)
-        told = way if len(way) <= 8 else [*way[:4], *way[-3:]]
-        names = [history.name(number) for number in told]
-        names[4:4] = ["..."] * (len(told) < len(way))
+        listed = way if len(way) <= 8 else [*way[:4], *way[-3:]]
+        names = [history.name(number) for number in listed]
+        names[4:4] = ["..."] * (len(listed) < len(way))
         how = "each read from the one before, or followed it in its process"
-        return f"{history.name(write)} led to it ({', '.join(names)}: {how})", told
+        return f"{history.name(write)} led to it ({', '.join(names)}: {how})", listed
 
     def way(self, write: int, reader: int) -> list[Edge]:
-        """The edges of a path along which a write is visible to a reader."""
+        """Return the edges of a path that makes `write` visible to `reader`."""
         commits = self._commits
         if commits.saw(reader, write) is not None:
             return [(write, reader, READ)]
@@ -306,7 +313,7 @@ class Words:
         return [(one, other, SESSION if commits.saw(other, one) is None else READ) for one, other in pairwise(nodes)]
 
     def _path(self, write: int, reader: int) -> list[int]:
-        """The transactions on a path along which a write is visible to a reader."""
+        """Return the transactions on a path that makes `write` visible to `reader`."""
         commits = self._commits
         way = path(commits.predecessors(), write, reader)
         return [number for number in way if number < len(commits.reads)]
