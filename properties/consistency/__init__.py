@@ -1,7 +1,11 @@
-"""Consistency of single operations that is weaker than linearizability: what the object may answer, and to whom.
+"""Consistency models for single operations that are weaker than linearizability.
 
-`sequential.py` (one order, without real time), `regular.py` (regular and safe registers), `staleness.py` (reads that are old by so many
-versions or seconds), `sessions.py` (what a session may rely on, and causality).  Transactions are judged by `isolation/`.
+- `sequential.py`: sequential consistency.
+- `regular.py`: regular and safe registers.
+- `staleness.py`: staleness bounded by time or by versions.
+- `sessions.py`: session guarantees and causal consistency.
+
+The `isolation` package checks transactions.
 """
 
 from __future__ import annotations

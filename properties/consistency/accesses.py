@@ -1,11 +1,10 @@
-"""Reads and writes of registers, whatever a model calls them: what the weaker models of this package are defined for.
+"""Normalize register operations into reads and writes, which is all that the weak models define.
 
-A single register (`read`, `write`), many of them in one history (`Independent`: arguments and answers are pairs of key and value), and a
-key-value store (`get`, `put`) are the same to these models.  A compare-and-set or an append reads and writes at once, which regular
-registers and sessions of reads and writes do not define, so histories with one are refused rather than guessed at.  So is a register of
-somebody's own that does anything else than ours, but for what it holds at first: no step is asked for here.
+A single register (`read`, `write`), `Independent` registers and a key-value store (`get`, `put`) give the same accesses.  Compare-and-set
+and append both read and write, so histories with them are rejected.  These checks never call the specification's `step`, so a subclass that
+overrides more than `initial` and `partition` is rejected too.
 
-Operations that failed did not happen, and a pending read says nothing.  A pending write may take effect at any later time, or never.
+Failed operations and pending reads are dropped.  A pending write may take effect at any later time, or never.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ __all__ = ["Access", "Registers", "registers", "told"]
 
 
 class Access(NamedTuple):
-    """A read or a write: of which key, and what was read or written; `part` is what the specification calls the key."""
+    """A read or write of `value` at `key`.  `part` is the specification's partition for the key."""
 
     operation: Operation
     key: Value
@@ -36,30 +35,30 @@ class Access(NamedTuple):
 
     @property
     def called(self) -> int:
-        """When it was invoked."""
+        """The event index of the invocation."""
         return self.operation.invoked
 
     @property
     def told(self) -> Value:
-        """The value as the history has it: a `get` may have returned nil for what a missing key holds."""
+        """The value as recorded.  It differs from `value` if a `get` returned None for a missing key."""
         return None if not self.writes and self.operation.result is None else self.value
 
 
 class Registers(NamedTuple):
-    """The accesses of a history, in the order of their invocations, and what every key holds in the beginning."""
+    """The accesses of a history in invocation order, and the initial value of every key."""
 
     accesses: tuple[Access, ...]
     initial: Value
 
     def by_key(self) -> dict[Value, list[Access]]:
-        """The accesses of each key."""
+        """Return the accesses grouped by key."""
         found: dict[Value, list[Access]] = {}
         for access in self.accesses:
             found.setdefault(access.key, []).append(access)
         return found
 
     def repeated(self) -> str:
-        """What makes it ambiguous who wrote what was read, in words; empty if nothing does."""
+        """Describe the first write whose value is not unique for its key, or return "" if all are unique."""
         writers: dict[tuple[Value, Value], Operation] = {}
         for access in self.accesses:
             if access.writes:
@@ -74,10 +73,10 @@ class Registers(NamedTuple):
 
 
 def registers(specification: Specification, operations: Iterable[Operation], model: str) -> Registers:
-    """The reads and writes among some operations.
+    """Extract the reads and writes from `operations`.  `model` names the consistency model in error messages.
 
     Raises:
-        SpecificationError: the specification is none of registers, or an operation is no read or write; `model` says for what.
+        SpecificationError: The specification is not a register, or an operation is neither a read nor a write.
     """
     each = specification.each if type(specification) is Independent else specification
     kind = next((kind for kind in (KeyValue, Register, CasRegister) if isinstance(each, kind)), None)
@@ -100,7 +99,7 @@ def registers(specification: Specification, operations: Iterable[Operation], mod
         if isinstance(each, KeyValue):
             assert function == read or isinstance(inner.argument, tuple)
             value = inner.argument[1] if isinstance(inner.argument, tuple) and function == write else value
-            # A get may return nil for either, so that a nil that was put is as ambiguous as a value that was there from the beginning.
+            # A get may return None for a missing key, so a put of None is indistinguishable from the initial value.
             value = each.missing if value is None else value
         part = specification.partition(operation)
         key = part[0] if isinstance(specification, Independent) and isinstance(part, tuple) else part
@@ -110,6 +109,6 @@ def registers(specification: Specification, operations: Iterable[Operation], mod
 
 
 def told(*rows: tuple[Operation, str]) -> tuple[str, ...]:
-    """Operations with a note on each, in a line each: `c1 read() -> 3   0.100 s .. 0.141 s   note`."""
+    """Format (operation, note) pairs as aligned lines, such as `c1 read() -> 3   0.100 s .. 0.141 s   note`."""
     times = spans([operation for operation, _note in rows])
     return (*aligned([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)]),)

@@ -1,21 +1,22 @@
-"""The search for an order that respects each process's own, and nothing else.
+"""Search for a legal order of operations that respects process order but not real time.
 
-An order of this kind is an interleaving of the processes, so a configuration is how far each of them has come, and the states of the
-object's parts.  Unlike with linearizability the parts (keys) cannot be searched one by one: an order for each of them may fit each
-process's order, and no order of all of them may (Lamport 1979; sequential consistency is not local).  What can be taken apart soundly
-are groups of processes that share no part with any other group.
+Such an order is an interleaving of the processes.  A search configuration holds each process's position and each partition's state.
+Sequential consistency is not local (Lamport 1979), so keys cannot be searched one at a time.  Only groups of processes that share no key
+can be separated.
 
-What is not tried, and why nothing is lost:
+These rules prune the search without losing solutions:
 
-- A pure call (a read) that leaves the state as it is comes next at once: in any order that goes on from here it can be moved here.
-- A configuration that failed before.
-- One in which some process waits for what nothing that is left can bring about (`Specification.may_enable`), in small histories.
-- What must come after something that has not come yet, where that is known (`required`; see `saturation.py`).
-- What would change a state in which somebody still has to read, where values are unique (`awaiting`).
+- A read that fits the current state is placed immediately.  Any valid continuation could move it there.
+- A configuration that failed before is skipped.
+- In small histories, a configuration is skipped if no remaining operation can enable a blocked one (`Specification.may_enable`).
+- An operation waits for its known predecessors (`required`, from `saturation.py`).
+- With unique values, a value is not overwritten while it has unplaced readers (`awaiting`).
 
-A pending operation is the last of its process, and may come or not.  Of those who could come next, the one that returned first is
-tried first, since what really happened was close to the order of time.  Cost: exponential in the number of processes at worst
-(NP-complete for registers even with unique values: Gibbons & Korach 1997), so steps are counted and may run out.
+A pending operation is the last of its process and is optional.  The candidate that returned first is tried first, because the true order is
+usually close to real time.
+
+Cost: exponential in the number of processes at worst, so the search has a step budget.  The problem is NP-complete even for registers with
+unique values (Gibbons & Korach 1997).
 """
 
 from __future__ import annotations
@@ -30,29 +31,30 @@ from ..specification import Refusal, Specification, State, call_of
 __all__ = ["Awaiting", "Interleavings", "Required"]
 
 Required: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
-"""For the id of an operation: (process, n) pairs, the first n operations of which must come before it."""
+"""Maps an operation id to pairs (process, n).  The first n operations of that process must precede the operation."""
 
 Awaiting: TypeAlias = Mapping[tuple[Hashable, Value], Sequence[tuple[str, int]]]
-"""For a part and a state of it: (process, n) pairs, the first n operations of which must come before that state is left."""
+"""Maps (partition, state) to pairs (process, n).  The first n operations of that process must be placed before the state changes."""
 
-REMEMBERED = 500_000
-"""So many failed configurations are remembered (some 300 bytes each); after that the search goes on, but may repeat itself."""
+MAX_CACHED = 500_000
+"""The maximum number of cached failed configurations, at about 300 bytes each.  Beyond it the search may repeat work."""
 
 SMALL = 400
-"""So many operations at most, if it is looked for what can still help whom."""
+"""The maximum history length for which `may_enable` pruning is used."""
 
 Frame: TypeAlias = tuple[tuple[int, ...], tuple[int, ...], int]
-"""How far each process has come, the state of each part, and which candidate is next."""
+"""A stack frame: the position of each process, the state of each partition, and the index of the next candidate."""
 
 
 class Interleavings:
-    """The search.  `steps` counts operations placed; `outcome` is None while nothing is decided.
+    """A depth-first search over the interleavings of processes.
 
-    `operations` are those that count: none that failed, except those that the specification takes as evidence.  A `stubborn` search goes
-    on where there is no hope: what it finds is a longer order, for people.
+    `operations` must exclude failed operations, except those that the specification uses as evidence.  `stubborn` disables `may_enable`
+    pruning, which gives a longer partial order for explanations.  `steps` counts attempted placements, and `outcome` is None until the
+    search ends.
 
     Raises:
-        SpecificationError: the specification does not know an operation.
+        SpecificationError: The specification does not define an operation.
     """
 
     def __init__(
@@ -90,13 +92,13 @@ class Interleavings:
         self._small = len(operations) <= SMALL and not stubborn
         self._failed: set[tuple[tuple[int, ...], tuple[int, ...]]] = set()
         start = tuple(0 for _ in self.rows)
-        self._stack: list[Frame] = [self._settle(start, tuple(0 for _ in self._tables))]
-        self._way: list[Frame] = []
-        self._kept = 0  # how many frames of that way are still those of the stack
+        self._stack: list[Frame] = [self._place_reads(start, tuple(0 for _ in self._tables))]
+        self._best: list[Frame] = []
+        self._kept = 0  # the number of frames that `_best` shares with the stack
         self._note_best()
 
     def run(self, budget: int, expired: Callable[[], bool] | None = None) -> bool | None:
-        """Go on for about `budget` steps.  True: an order exists.  False: none does.  None: not decided yet."""
+        """Search for about `budget` more steps.  Return whether an order exists, or None if that is not decided yet."""
         limit = self.steps + budget
         looked = self.steps
         while self.outcome is None:
@@ -114,7 +116,7 @@ class Interleavings:
         return self.outcome
 
     def _step(self) -> None:
-        """Place the next candidate of the topmost configuration, or give it up."""
+        """Place the next candidate of the top configuration, or backtrack if it has none."""
         positions, states, at = self._stack.pop()
         self._kept = min(self._kept, len(self._stack))
         candidates = self._candidates(positions)
@@ -128,19 +130,19 @@ class Interleavings:
                 continue
             if following != states[part] and self._is_awaited(part, states[part], positions):
                 continue
-            frame = self._settle(_with(positions, process, positions[process] + 1), _with(states, part, following))
-            if (frame[0], frame[1]) in self._failed or self._hopeless(frame[0], frame[1]):
+            frame = self._place_reads(_replace_at(positions, process, positions[process] + 1), _replace_at(states, part, following))
+            if (frame[0], frame[1]) in self._failed or self._is_dead_end(frame[0], frame[1]):
                 continue
             self._stack.append((positions, states, at))
             self._stack.append(frame)
-            if sum(frame[0]) > sum(self._way[-1][0]):
+            if sum(frame[0]) > sum(self._best[-1][0]):
                 self._note_best()
             return
-        if len(self._failed) < REMEMBERED:
+        if len(self._failed) < MAX_CACHED:
             self._failed.add((positions, states))
 
-    def _settle(self, positions: tuple[int, ...], states: tuple[int, ...]) -> Frame:
-        """The configuration after all that is pure and fits."""
+    def _place_reads(self, positions: tuple[int, ...], states: tuple[int, ...]) -> Frame:
+        """Return the configuration after placing every pure operation that fits."""
         places = [*positions]
         moved = True
         while moved:
@@ -162,7 +164,7 @@ class Interleavings:
         return all(positions[other] >= count for other, count in self._needs[process][positions[process]])
 
     def _is_awaited(self, part: int, state: int, positions: Sequence[int]) -> bool:
-        """True if somebody still has to see this state."""
+        """Return True if an unplaced read still needs this state."""
         known = self._awaited.get((part, state))
         if known is None:
             pairs = self._awaiting.get((self._parts[part], self._tables[part].states[state]), ())
@@ -170,7 +172,7 @@ class Interleavings:
         return any(positions[process] < count for process, count in known)
 
     def _candidates(self, positions: tuple[int, ...]) -> list[int]:
-        """The processes that have something left, by the return of what they do next; what is pending comes last."""
+        """Return the unfinished processes, ordered by the completion of their next operation.  Pending operations come last."""
         left = [process for process, place in enumerate(positions) if place < len(self.rows[process])]
         following = [self.rows[process][positions[process]] for process in left]
         order = sorted(range(len(left)), key=lambda place: (following[place].completed is None, following[place].completed or 0))
@@ -179,8 +181,8 @@ class Interleavings:
     def _done(self, positions: tuple[int, ...]) -> bool:
         return all(place >= due for place, due in zip(positions, self._due, strict=True))
 
-    def _hopeless(self, positions: tuple[int, ...], states: tuple[int, ...]) -> bool:
-        """True if some process waits for what nothing that is left can bring about."""
+    def _is_dead_end(self, positions: tuple[int, ...], states: tuple[int, ...]) -> bool:
+        """Return True if some process is blocked and no remaining operation can enable it."""
         if not self._small:
             return False
         for process, place in enumerate(positions):
@@ -193,7 +195,7 @@ class Interleavings:
         return False
 
     def _last_helpers(self, part: int, call: int, state: int) -> list[int]:
-        """Of each process, how far it must have come for nothing of it to be able to help any more."""
+        """Return, for each process, the position just after its last operation that could enable `call`."""
         known = self._helpers.get((part, call, state))
         if known is None:
             table = self._tables[part]
@@ -206,16 +208,16 @@ class Interleavings:
         return known
 
     def _note_best(self) -> None:
-        """The stack leads further than any before.  Only what is new of it is copied."""
-        self._way[self._kept :] = self._stack[self._kept :]
-        self._kept = len(self._way)
+        """Save the stack as the longest order so far, copying only the frames that changed."""
+        self._best[self._kept :] = self._stack[self._kept :]
+        self._kept = len(self._best)
 
     def order(self) -> list[Operation]:
-        """The longest order found, which is whole if the search found one."""
+        """Return the longest order found.  It is complete if the search succeeded."""
         found: list[Operation] = []
         before = tuple(0 for _ in self.rows)
         chosen = -1
-        for positions, _states, at in self._way:
+        for positions, _states, at in self._best:
             if chosen >= 0:
                 found.append(self.rows[chosen][before[chosen]])
             for process, (begin, end) in enumerate(zip(before, positions, strict=True)):
@@ -225,18 +227,18 @@ class Interleavings:
         return found
 
     def stuck(self) -> list[tuple[Operation, State]]:
-        """Where the longest order ends: what each process would do next, and the state that it would meet."""
+        """Return each process's next operation after the longest order, with the state in which it would run."""
         specification = self._specification
-        # The search's own states may be condensed ones, which mean nothing to people.
+        # Replay the order, because the search may use reduced states that mean nothing to users.
         states: dict[Hashable, State] = {}
         for one in self.order():
             part = specification.partition(one)
             following = specification.step(states.get(part, specification.initial), call_of(one))
             assert not isinstance(following, Refusal)
             states[part] = following
-        rest = [row[place] for row, place in zip(self.rows, self._way[-1][0], strict=True) if place < len(row)]
+        rest = [row[place] for row, place in zip(self.rows, self._best[-1][0], strict=True) if place < len(row)]
         return [(one, states.get(specification.partition(one), specification.initial)) for one in rest]
 
 
-def _with(row: tuple[int, ...], place: int, value: int) -> tuple[int, ...]:
+def _replace_at(row: tuple[int, ...], place: int, value: int) -> tuple[int, ...]:
     return (*row[:place], value, *row[place + 1 :])

@@ -1,4 +1,4 @@
-"""The reads and writes of sessions as nodes, whether they are operations by themselves or parts of transactions."""
+"""Graph nodes for the reads and writes of sessions, built from single operations or from micro-operations."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ __all__ = ["List", "Node", "appended", "of_registers", "of_transactions"]
 
 
 class Nothing(Enum):
-    """What the last element of an empty list is: any value may have been appended."""
+    """A sentinel for the last element of an empty list.  None cannot serve, because None may be appended."""
 
     READ = auto()
 
 
 class Node(NamedTuple):
-    """A read or a write; `writer` is the node that wrote what a read saw.
+    """A read or a write.  For a read, `writer` is the node whose write it returned.
 
-    `own` are writes that a read does not speak of, since they are its transaction's; the last of them is seen, too.
+    `own` lists writes of the same transaction that are excluded when this read is checked.  The last of them is still a predecessor.
     """
 
     operation: Operation
@@ -38,18 +38,18 @@ class Node(NamedTuple):
 
 
 class List(NamedTuple):
-    """Who wrote the elements of a list, in order, and who appended what nobody read, which comes after them."""
+    """The write nodes of one list: `known` in version order, followed by the `unread` appends."""
 
     known: list[int]
     unread: list[int]
 
     def latest(self, nodes: Sequence[Node]) -> Iterator[tuple[int, int]]:
-        """For each element the one that was appended last among it and those before it."""
+        """Pair each known write with the most recently invoked write at or before it in the list."""
         return zip(self.known, accumulate(self.known, lambda *two: max(two, key=lambda one: nodes[one].operation.invoked)), strict=True)
 
 
 def of_registers(found: Registers) -> list[Node]:
-    """Nodes of single reads and writes, without pending writes that nobody read."""
+    """Return a node for each access, omitting pending writes that were never read."""
     read = {(one.key, one.value) for one in found.accesses if not one.writes}
     kept = [one for one in found.accesses if not one.writes or one.operation.completed is not None or (one.key, one.value) in read]
     writers = {(one.key, one.value): number for number, one in enumerate(kept) if one.writes}
@@ -60,19 +60,19 @@ def of_registers(found: Registers) -> list[Node]:
 
 
 def of_transactions(history: Transactions) -> list[Node]:
-    """Nodes of micro-operations, in the order of their transactions.
+    """Return a node for each micro-operation of the committed transactions, in order.
 
-    Who reads a list that ends with its own appends is two nodes: one that read the rest of it, and one that read them.
+    A list read that ends with the transaction's own appends becomes two nodes: one for the external prefix and one for the own appends.
     """
     nodes: list[Node] = []
-    shows: list[Value | Nothing] = []  # of each node the value, or the last element, by which the writer is known
+    shows: list[Value | Nothing] = []  # per node: the value or last element that identifies the writer
     writers: dict[tuple[Value, Value | Nothing], int] = {}
     lists = isinstance(history, Lists)
     for number, operation in enumerate(history.operations):
         if history.committed(number):
             mine: dict[Value, dict[Value, int]] = {}
-            told_parts: Any = operation.result if operation.ok and operation.result is not None else operation.argument
-            for function, key, value in told_parts:
+            parts: Any = operation.result if operation.ok and operation.result is not None else operation.argument
+            for function, key, value in parts:
                 own = mine.setdefault(key, {})
                 if function != READ:
                     writers[key, value] = own[value] = len(nodes)
@@ -92,7 +92,7 @@ def of_transactions(history: Transactions) -> list[Node]:
 
 
 def appended(history: Transactions, nodes: Sequence[Node]) -> dict[Value, List]:
-    """Who appended what to each list, as far as reads show it."""
+    """Return the order of appends to each list, as far as reads reveal it."""
     if not isinstance(history, Lists):
         return {}
     numbers = {(node.key, node.value): number for number, node in enumerate(nodes) if node.writes}

@@ -1,26 +1,26 @@
-"""Regular and safe registers: what a register may answer that is weaker than atomic.
+"""Regular and safe registers, which are weaker than atomic (linearizable) registers.
 
-Lamport (1986, "On interprocess communication") defines both for one writer.  A **safe** register answers right when no write is
-under way, and anything at all otherwise.  A **regular** one never answers anything but the last value written before the read began, or one
-that is being written while it runs; two reads in a row may see the new value and then the old one, which is what atomicity forbids.
+Lamport (1986, "On interprocess communication") defines both for one writer.  A *safe* register returns the latest value if no write is
+concurrent with the read, and any value otherwise.  A *regular* register returns the latest value or the value of a concurrent write.
+Unlike an atomic register, it may return the new value and then the old one.
 
-For several writers there are several generalizations (Shao, Welch, Pierce & Lee 2011, "Multiwriter consistency conditions for shared
-memory registers"); here are the ends of their range, and both are Lamport's where there is one writer:
+Several generalizations to multiple writers exist (Shao, Welch, Pierce & Lee 2011, "Multiwriter consistency conditions for shared memory
+registers").  This module has the weakest and the strongest.  Both equal Lamport's for one writer.
 
-- `Regular()`, their weak one (MWR1): for each read some order of all writes, that goes with real time, ends before the read with
-  the value that it returned.  So the write was called before the read returned, and no other write came wholly between them.
-- `Regular(strong=True)`: one order of all writes does so for every read.
-- `Safe()`: as `Regular()`, for reads during which no write was in flight.  After a write whose outcome is unknown one may always be.
+- `Regular()` is their MWR1.  The write that a read returns was invoked before the read completed, and no other write lies entirely between
+  them.  Each read may assume a different order of writes.
+- `Regular(strong=True)` requires one order of writes for all reads.
+- `Safe()` applies `Regular()` only to reads with no concurrent write.  A write of unknown outcome is concurrent with all later reads.
 
-**Weak and safe** ask about each read by itself, so they need no unique values: some write of the value must do.  Of the writes that
-had returned when a read began only the one that was called last matters.
+The weak and safe checks treat each read separately, so they need no unique values.  Among the writes that completed before a read, only the
+last one invoked matters.
 
-**Strong**, with unique values: group each write with its reads, and let A come before B if A's write returned before anything of B's was
-called, or anything of A's before B's write was called.  An order exists if and only if this goes in no circle.  Both halves are
-comparisons of numbers, so a group that nothing precedes is found from two minima, and taking such groups away until none is left
-takes O(n log n).  Where values repeat, an atomic history is regular and one that is not weakly so is not; all else is `unknown`.
+The strong check groups each write with its reads.  Group A precedes group B if A's write completed before any operation of B began, or any
+operation of A completed before B's write began.  An order exists if and only if this relation is acyclic.  A group with no predecessor is
+found from two minima, and such groups are removed until none remains.  If values repeat, a linearizable history is valid, one that fails
+the weak check is invalid, and any other is `unknown`.
 
-Cost: O(n log n).  Pending writes are exact: nothing comes after them, and they count only if somebody read them.  Every key by itself.
+Keys are checked separately.  A pending write precedes nothing and counts only if it was read.  Cost: O(n log n).
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ from .accesses import Access, Registers, registers, told
 
 __all__ = ["Regular", "Safe"]
 
-SEARCHED = 100_000
-"""Steps in search of an order that would make a history atomic, where values repeat."""
+SEARCH_BUDGET = 100_000
+"""The step budget of the linearizability search that the strong check uses when values repeat."""
 
 
-class Wrong(NamedTuple):
-    """What is wrong: the kind, a sentence, and operations with a note on each, the decisive one last."""
+class RegisterViolation(NamedTuple):
+    """A violation: its evidence kind, its reason, and (operation, note) rows with the decisive operation last."""
 
     kind: str
     why: str
@@ -56,9 +56,15 @@ class Wrong(NamedTuple):
 
 @dataclass(frozen=True)
 class Safe:
-    """A read during which nobody writes returns the value last written: `Safe(Register())`.
+    """A safe register: a read with no concurrent write returns the latest value written.
 
-    Formula, cost and sources: see the module.  The evidence's kind is `stale-read`, `never-written` or `future-read`.
+    Reads that overlap a write may return anything (Lamport 1986).  Each key is checked separately.
+
+    Evidence kinds: `stale-read`, `never-written`, `future-read`.  Cost: O(n log n).
+
+    Args:
+        specification: A register or key-value specification.
+        functions: Check only operations with these function names.  None checks all.
     """
 
     specification: Specification = field(default_factory=Register)
@@ -66,33 +72,40 @@ class Safe:
 
     @property
     def name(self) -> str:
-        """For example `Safe(Register)`."""
+        """The name shown in verdicts, such as `Safe(Register)`."""
         return f"Safe({self.specification.name})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks at the end: a value that nobody wrote yet may be written later."""
+        """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
         return Collecting(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check `operations` and return the verdict.
 
         Raises:
-            SpecificationError: one of them is no read or write.
+            SpecificationError: An operation is neither a read nor a write.
         """
-        found = registers(self.specification, _chosen(operations, self.functions), "a safe register")
+        found = registers(self.specification, _select(operations, self.functions), "a safe register")
         for accesses in found.by_key().values():
-            wrong = _misread(accesses, found.initial, safe=True)
-            if wrong is not None:
-                return _verdict(self.name, wrong)
+            violation = _find_bad_read(accesses, found.initial, safe=True)
+            if violation is not None:
+                return _verdict(self.name, violation)
         return Verdict(self.name, Status.VALID, "every read during which nobody wrote returned the value last written")
 
 
 @dataclass(frozen=True)
 class Regular:
-    """Every read returns the value last written, or one that was being written: `Regular(Register())`.
+    """A regular register: every read returns the latest value written, or the value of a concurrent write.
 
-    Formula, cost and sources: see the module.  `strong` asks for one order of writes for all reads.  The evidence's kind is `stale-read`,
-    `never-written`, `future-read` or, for the strong one, `no-order-of-writes`.
+    Unlike linearizability, this allows one read to return a new value and a later read the old one, while the write is in progress.  Each
+    key is checked separately.
+
+    Evidence kinds: `stale-read`, `never-written`, `future-read` and, with `strong`, `no-order-of-writes`.  Cost: O(n log n).
+
+    Args:
+        specification: A register or key-value specification.
+        strong: Require all reads to agree on one order of writes.  The verdict may be `unknown` if written values repeat.
+        functions: Check only operations with these function names.  None checks all.
     """
 
     specification: Specification = field(default_factory=Register)
@@ -101,58 +114,58 @@ class Regular:
 
     @property
     def name(self) -> str:
-        """For example `Regular(Register)`."""
+        """The name shown in verdicts, such as `Regular(Register)`."""
         return f"{'StronglyRegular' if self.strong else 'Regular'}({self.specification.name})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks at the end: a value that nobody wrote yet may be written later."""
+        """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
         return Collecting(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check `operations` and return the verdict.
 
         Raises:
-            SpecificationError: one of them is no read or write.
+            SpecificationError: An operation is neither a read nor a write.
         """
-        operations = [*_chosen(operations, self.functions)]
+        operations = [*_select(operations, self.functions)]
         found = registers(self.specification, operations, "a regular register")
         for accesses in found.by_key().values():
-            wrong = _misread(accesses, found.initial, safe=False)
-            if wrong is not None:
-                return _verdict(self.name, wrong)
+            violation = _find_bad_read(accesses, found.initial, safe=False)
+            if violation is not None:
+                return _verdict(self.name, violation)
         if self.strong:
-            return self._in_one_order(found, operations)
+            return self._check_strong(found, operations)
         return Verdict(self.name, Status.VALID, "every read returned the value last written, or one that was being written")
 
-    def _in_one_order(self, found: Registers, operations: Sequence[Operation]) -> Verdict:
+    def _check_strong(self, found: Registers, operations: Sequence[Operation]) -> Verdict:
         repeated = found.repeated()
         if repeated:
-            if analyse(self.specification, operations, SEARCHED).status is Status.VALID:
+            if analyse(self.specification, operations, SEARCH_BUDGET).status is Status.VALID:
                 return Verdict(self.name, Status.VALID, "the history is linearizable, which is more")
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so it is not known whose write some reads saw")
         for accesses in found.by_key().values():
-            wrong = _disagreement(accesses, found.initial)
-            if wrong is not None:
-                return _verdict(self.name, wrong)
+            violation = _find_order_conflict(accesses, found.initial)
+            if violation is not None:
+                return _verdict(self.name, violation)
         return Verdict(self.name, Status.VALID, "one order of all writes explains every read")
 
 
-def _chosen(operations: Iterable[Operation], functions: frozenset[str] | None) -> Iterable[Operation]:
+def _select(operations: Iterable[Operation], functions: frozenset[str] | None) -> Iterable[Operation]:
     return (one for one in operations if functions is None or one.function in functions)
 
 
-def _verdict(name: str, wrong: Wrong) -> Verdict:
-    lines = told(*wrong.rows)
-    shown = dict.fromkeys(operation.id for operation, _note in wrong.rows)
-    events = [event for one, _note in wrong.rows for event in (one.invoked, one.completed) if event is not None]
-    return Verdict(name, Status.INVALID, wrong.why, Evidence(wrong.kind, lines, tuple(shown), tuple(dict.fromkeys(events))))
+def _verdict(name: str, violation: RegisterViolation) -> Verdict:
+    lines = told(*violation.rows)
+    shown = dict.fromkeys(operation.id for operation, _note in violation.rows)
+    events = [event for one, _note in violation.rows for event in (one.invoked, one.completed) if event is not None]
+    return Verdict(name, Status.INVALID, violation.why, Evidence(violation.kind, lines, tuple(shown), tuple(dict.fromkeys(events))))
 
 
-# -- each read by itself ------------------------------------------------------------------------------
+# -- weak check: each read separately -----------------------------------------------------------------
 
 
-def _misread(accesses: Sequence[Access], initial: Value, *, safe: bool) -> Wrong | None:
-    """A read of one key that no order of the writes explains; the first to return."""
+def _find_bad_read(accesses: Sequence[Access], initial: Value, *, safe: bool) -> RegisterViolation | None:
+    """Return the violation of the earliest-completing read of one key that no write order explains, or None."""
     writes = [access.operation for access in accesses if access.writes]
     by_value: dict[Value, list[Operation]] = {}
     for access in accesses:
@@ -176,13 +189,13 @@ def _misread(accesses: Sequence[Access], initial: Value, *, safe: bool) -> Wrong
             continue
         if access.value == initial and between is None:
             continue
-        return _of_one_read(access, initial, candidates, in_time, between)
+        return _explain_read(access, initial, candidates, in_time, between)
     return None
 
 
-def _of_one_read(
+def _explain_read(
     access: Access, initial: Value, candidates: Sequence[Operation], in_time: Sequence[Operation], between: Operation | None
-) -> Wrong:
+) -> RegisterViolation:
     read = access.operation
     value = render(access.told)
     rows: tuple[tuple[Operation, str], ...] = ()
@@ -201,79 +214,79 @@ def _of_one_read(
     else:
         rows, note = (), "nobody wrote that"
         kind, why = "never-written", f"{read.who} read {value}, which nobody wrote"
-    return Wrong(kind, why, (*rows, (read, note)))
+    return RegisterViolation(kind, why, (*rows, (read, note)))
 
 
-# -- one order for all reads --------------------------------------------------------------------------
+# -- strong check: one order for all reads ------------------------------------------------------------
 
 
-class Group:
-    """A write, or what was there in the beginning, and who read it, as four moments and the operations that they belong to."""
+class WriteGroup:
+    """A write (or the initial value) and its reads, summarized by four event indices and their operations."""
 
     __slots__ = ("called", "ended", "first", "last", "members", "returned")
 
     def __init__(self, write: Operation | None) -> None:
         self.called, self.ended = (-2, -1) if write is None else (write.invoked, returned(write))
-        """When the write was called and returned."""
+        """The invocation and completion of the write."""
         self.first, self.last = self.ended, self.called
-        """When the first of all returned and the last was called."""
+        """The earliest completion and the latest invocation in the group."""
         self.members: dict[str, Operation | None] = dict.fromkeys(("write", "first", "last"), write)
 
     def read(self, operation: Operation) -> None:
-        """Add a read."""
+        """Add a read to the group."""
         if returned(operation) < self.first:
             self.first, self.members["first"] = returned(operation), operation
         if operation.invoked > self.last:
             self.last, self.members["last"] = operation.invoked, operation
 
 
-def _disagreement(accesses: Sequence[Access], initial: Value) -> Wrong | None:
-    """Groups that would each have to come before the next, in a circle."""
-    groups: dict[Value, Group] = {initial: Group(None)}
+def _find_order_conflict(accesses: Sequence[Access], initial: Value) -> RegisterViolation | None:
+    """Return a violation if the groups of one key precede each other in a cycle, or None."""
+    groups: dict[Value, WriteGroup] = {initial: WriteGroup(None)}
     for access in accesses:
         if access.writes:
-            groups[access.value] = Group(access.operation)
+            groups[access.value] = WriteGroup(access.operation)
     read = set()
     for access in accesses:
         if not access.writes:
             groups[access.value].read(access.operation)
             read.add(access.value)
-    # A pending write that nobody read may never have happened.
+    # A pending write that was never read may not have happened.
     rows = [group for value, group in groups.items() if value in read or group.ended != NEVER]
-    circle = _circle(rows)
-    if circle is None:
+    cycle = _find_cycle(rows)
+    if cycle is None:
         return None
-    told_rows: list[tuple[Operation, str]] = []
-    for place, (number, by_write) in enumerate(circle):
-        group, after = rows[number], rows[circle[(place + 1) % len(circle)][0]]
+    noted_rows: list[tuple[Operation, str]] = []
+    for place, (number, by_write) in enumerate(cycle):
+        group, after = rows[number], rows[cycle[(place + 1) % len(cycle)][0]]
         one = group.members["write" if by_write else "first"]
         other = after.members["last" if by_write else "write"]
         if one is not None and other is not None:
-            told_rows.append((one, f"had returned when {other.who} called {other.function} ({other.describe()})"))
-            told_rows.append((other, ""))
-    last = max((operation for operation, _note in told_rows), key=lambda one: one.invoked)
-    told_rows.append((last, "so no order of the writes explains all of these"))
-    values = [render(value) for value, group in groups.items() if any(rows[number] is group for number, _by in circle)]
+            noted_rows.append((one, f"had returned when {other.who} called {other.function} ({other.describe()})"))
+            noted_rows.append((other, ""))
+    last = max((operation for operation, _note in noted_rows), key=lambda one: one.invoked)
+    noted_rows.append((last, "so no order of the writes explains all of these"))
+    values = [render(value) for value, group in groups.items() if any(rows[number] is group for number, _by in cycle)]
     why = f"the writes of {', '.join(values)} would each have to come before the next, in a circle"
-    return Wrong("no-order-of-writes", why, tuple(told_rows))
+    return RegisterViolation("no-order-of-writes", why, tuple(noted_rows))
 
 
-class Earliest:
-    """The two smallest of some numbers, as they are taken away."""
+class MinTracker:
+    """Tracks the two smallest of a sequence of numbers as numbers are removed."""
 
     def __init__(self, numbers: Sequence[int]) -> None:
         self._order = sorted(range(len(numbers)), key=numbers.__getitem__)
         self._rank = [0] * len(numbers)
         for rank, place in enumerate(self._order):
             self._rank[place] = rank
-        self._next = [*range(len(numbers) + 1)]  # from each rank to itself, or one nearer to the next that is left
+        self._next = [*range(len(numbers) + 1)]  # union-find links toward the next remaining rank
 
     def remove(self, place: int) -> None:
-        """Take one away."""
+        """Remove the number at index `place`."""
         self._next[self._rank[place]] = self._rank[place] + 1
 
-    def but(self, place: int) -> int | None:
-        """The place of the smallest that is left, other than this one."""
+    def smallest_except(self, place: int) -> int | None:
+        """Return the index of the smallest remaining number other than the one at `place`, or None."""
         rank = self._from(0)
         if rank < len(self._order) and self._order[rank] == place:
             rank = self._from(rank + 1)
@@ -287,16 +300,16 @@ class Earliest:
         return rank
 
 
-def _circle(groups: Sequence[Group]) -> list[tuple[int, bool]] | None:
-    """Groups that precede each other in a circle, each with whether its write did (or else whatever of it returned first)."""
-    ended, first = Earliest([group.ended for group in groups]), Earliest([group.first for group in groups])
+def _find_cycle(groups: Sequence[WriteGroup]) -> list[tuple[int, bool]] | None:
+    """Return a cycle of groups, or None.  Each entry is (group index, whether its edge starts at the group's write)."""
+    ended, first = MinTracker([group.ended for group in groups]), MinTracker([group.first for group in groups])
 
     def before(place: int) -> tuple[int, bool] | None:
-        """A group that precedes this one, of those that are left."""
-        one = ended.but(place)
+        """Return a remaining group that precedes the group at `place`, or None."""
+        one = ended.smallest_except(place)
         if one is not None and groups[one].ended < groups[place].last:
             return one, True
-        one = first.but(place)
+        one = first.smallest_except(place)
         return (one, False) if one is not None and groups[one].first < groups[place].called else None
 
     by_last = [(group.last, place) for place, group in enumerate(groups)]
@@ -304,14 +317,14 @@ def _circle(groups: Sequence[Group]) -> list[tuple[int, bool]] | None:
     heapify(by_last)
     left = dict.fromkeys(range(len(groups)))
     while left:
-        smallest = ended.but(-1)
+        smallest = ended.smallest_except(-1)
         assert smallest is not None
         while by_last and by_last[0][0] <= groups[smallest].ended:
             place = heappop(by_last)[1]
             heappush(by_call, (groups[place].called, place))
         while by_call and by_call[0][1] not in left:
             heappop(by_call)
-        soonest = first.but(-1)
+        soonest = first.smallest_except(-1)
         assert soonest is not None
         candidates = [*(place for _called, place in by_call[:1]), smallest, soonest]
         free = next((place for place in candidates if before(place) is None), None)
@@ -331,5 +344,5 @@ def _circle(groups: Sequence[Group]) -> list[tuple[int, bool]] | None:
         assert found is not None
         steps.append(found)
         place = found[0]
-    # Each step says who precedes the one before; backwards it is the circle.
+    # The walk followed predecessors, so reverse it.
     return steps[trail[place] :][::-1]

@@ -1,15 +1,15 @@
-"""What every sequentially consistent order of reads and writes must respect, where written values are unique.
+"""Derive the orderings that every sequentially consistent order of reads and writes must respect.
 
-Then it is known whose write each read saw; from these and the order of each process follows more.  (Gibbons & Korach 1997 show that the
-question as a whole stays NP-complete: the rules find most violations, not all.)  For a read R of `x` from W, and another write V of `x`:
+Written values must be unique, so that each read identifies its write.  Given a read R of `x` from write W, and another write V of `x`:
 
-- if V comes before R, it comes before W;
-- if W comes before V, so does R.
+- If V precedes R, then V precedes W.
+- If W precedes V, then R precedes V.
 
-The rules are applied until nothing is new.  "Comes before" is any path; of each process the first operation that a path leads to, and the
-last from which one leads here, say all about its others, so that a pass is one topological walk with vector clocks in each direction: n
-times processes.  A circle refutes the history, in a few operations.  If there is none, an order is tried that places reads as
-soon as they fit and writes when nobody waits for what they overwrite, earliest call first; if every read fits, it is one.
+Starting from process order and reads-from, the rules are applied to a fixed point.  They find most violations but not all, because the
+problem is NP-complete (Gibbons & Korach 1997).  A cycle refutes the history with a few operations.  Without a cycle, a greedy order is
+tried.  It places reads as soon as they fit, and writes once the old value has no more readers, earliest invocation first.
+
+Cost: one pass computes forward and backward vector clocks in topological order, which takes operations times processes.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ from .interleavings import Awaiting, Required
 __all__ = ["Saturation"]
 
 PROGRAM, READ, OVERWRITTEN = -1, -2, -3
-"""Why one comes before another, where no reader is to be named."""
+"""Edge kinds for process order, reads-from, and a read that precedes the write that overwrites its value."""
 
 EFFORT = 30_000_000
-"""Entries of clocks that may be computed before the rules are left as they are."""
+"""The maximum number of clock entries to compute before saturation stops early."""
 
 
 class Saturation:
-    """The accesses of some registers, in which no value is written twice, and what must come before what."""
+    """The precedence graph over register accesses whose written values are unique."""
 
     def __init__(self, found: Registers) -> None:
         read = {(one.key, one.value) for one in found.accesses if not one.writes}
-        # A pending write that nobody read may be left out.
+        # A pending write that was never read can be omitted.
         self.nodes = [
             one for one in found.accesses if not one.writes or one.operation.completed is not None or (one.key, one.value) in read
         ]
@@ -46,7 +46,7 @@ class Saturation:
         self.unwritten = next(
             (one for one in self.nodes if not one.writes and (one.key, one.value) not in writers and one.value != found.initial), None
         )
-        """A read of what nobody wrote."""
+        """The first read of a value that was never written, or None."""
         self.writer = [BEGINNING if one.writes else writers.get((one.key, one.value), BEGINNING) for one in self.nodes]
         self._initial = found.initial
         self.before = Arbitration(len(self.nodes))
@@ -80,7 +80,7 @@ class Saturation:
         self._successors[source].append(target)
 
     def close(self, expired: Callable[[], bool] | None = None) -> bool:
-        """Apply the rules until nothing is new, or the effort is spent; False if something would have to come before itself."""
+        """Apply the rules to a fixed point or until the budget runs out.  Return False if they give a contradiction."""
         spent = 0
         while spent <= EFFORT and not (expired is not None and expired()):
             order = self._order()
@@ -108,7 +108,7 @@ class Saturation:
         return ready if len(ready) == len(self.nodes) else None
 
     def _latest(self, order: Sequence[int]) -> list[list[int]]:
-        """For each node and process, how many of its operations come before the node, itself included."""
+        """Return each node's vector clock: per process, the number of operations at or before the node."""
         clocks = [[0] * self._width for _ in self.nodes]
         for node in order:
             clock = clocks[node]
@@ -118,7 +118,7 @@ class Saturation:
         return clocks
 
     def _earliest(self, order: Sequence[int]) -> list[list[int]]:
-        """For each node and process, the place of its first operation that comes after the node, itself included."""
+        """Return, for each node and process, the position of the first operation at or after the node."""
         never = len(self.nodes) + 1
         clocks = [[never] * self._width for _ in self.nodes]
         for node in reversed(order):
@@ -130,7 +130,7 @@ class Saturation:
         return clocks
 
     def _infer(self, latest: list[list[int]], earliest: list[list[int]]) -> bool:
-        """One pass of both rules; True if anything is new."""
+        """Apply both rules once.  Return True if an edge was added."""
         new = False
         nothing, everything = [0] * self._width, [1] * self._width
         for node, one in enumerate(self.nodes):
@@ -154,7 +154,7 @@ class Saturation:
         return new
 
     def required(self) -> Required:
-        """For each operation how many of each process must come before it, as far as that is known."""
+        """Return, for each operation, how many operations of each other process are known to precede it."""
         found: dict[int, list[tuple[str, int]]] = {}
         kept = {one.operation.id for one in self.nodes}
         assert len(kept) == len(self.nodes)
@@ -165,7 +165,7 @@ class Saturation:
         return found
 
     def awaiting(self) -> Awaiting:
-        """For each key and value how many of each process must come before it is overwritten."""
+        """Return, for each key and value, how many operations of each process must be placed before the value is overwritten."""
         found: dict[tuple[Hashable, Value], dict[str, int]] = {}
         for node, one in enumerate(self.nodes):
             if not one.writes:
@@ -173,7 +173,7 @@ class Saturation:
         return {place: [*row.items()] for place, row in found.items()}
 
     def attempt(self) -> list[Operation] | None:
-        """An order that explains every read, if the first attempt is one."""
+        """Build an order greedily.  Return it if it explains every read, or else None."""
         waiting = [0] * len(self.nodes)
         for targets in self._successors:
             for target in targets:
@@ -184,7 +184,7 @@ class Saturation:
                 place = one.key, self.writer[node]
                 readers[place] = readers.get(place, 0) + 1
         current: dict[Value, int] = {}
-        held: dict[Value, list[tuple[int, int]]] = {}  # writes that would overwrite what somebody still has to read
+        held: dict[Value, list[tuple[int, int]]] = {}  # writes that wait until the current value has no more readers
         ready: list[tuple[bool, int, int]] = []
         order: list[Operation] = []
         for node, count in enumerate(waiting):
@@ -216,10 +216,10 @@ class Saturation:
     def _rank(self, node: int) -> tuple[bool, int, int]:
         return self.nodes[node].writes, self.nodes[node].called, node
 
-    # -- words ------------------------------------------------------------------------------------------
+    # -- explanations -----------------------------------------------------------------------------------
 
     def circle(self) -> list[Edge]:
-        """Edges that go round, where the rules found some."""
+        """Return the edges of a cycle.  Call this after `close` returns False."""
         found = self.before.circle()
         if found is not None:
             return found
@@ -228,10 +228,10 @@ class Saturation:
         return [(write, reader, BEGINNING), (reader, write, OVERWRITTEN)]
 
     def way(self, edge: Edge) -> list[Edge]:
-        """What an edge takes for known: the steps from one operation to another, if processes and reads alone lead there."""
+        """Return the path of process and reads-from edges on which a derived edge rests, or [] if there is none."""
         source, target, why = edge
         start, end = source, target if why < 0 else why
-        if why == OVERWRITTEN:  # as what it saw was written before
+        if why == OVERWRITTEN:  # the path starts at the write that the read returned
             start = self.writer[source]
         if start == BEGINNING or why == READ or (why == PROGRAM and self._process[source] == self._process[target]):
             return []
@@ -245,20 +245,20 @@ class Saturation:
         return [(one, other, READ if self.writer[other] == one else PROGRAM) for one, other in steps]
 
     def why(self, edge: Edge) -> str:
-        """An edge in words."""
+        """Return a sentence that explains an edge."""
         source, target, why = edge
         one, other = self.nodes[source], self.nodes[target]
         if why == READ:
-            return f"{_named(other)} saw what {_named(one)} wrote"
+            return f"{_describe(other)} saw what {_describe(one)} wrote"
         if why == OVERWRITTEN:
-            return f"{_named(other)} overwrote what {_named(one)} saw"
+            return f"{_describe(other)} overwrote what {_describe(one)} saw"
         if why == PROGRAM:
             same = one.operation.process == other.operation.process
-            return f"{_named(one)}, and then {_named(other)}" if same else f"{_named(one)} had led to {_named(other)}"
-        return f"{_named(self.nodes[why])} comes after {_named(one)}, but saw what {_named(other)} wrote, which must be newer"
+            return f"{_describe(one)}, and then {_describe(other)}" if same else f"{_describe(one)} had led to {_describe(other)}"
+        return f"{_describe(self.nodes[why])} comes after {_describe(one)}, but saw what {_describe(other)} wrote, which must be newer"
 
 
-def _named(access: Access) -> str:
+def _describe(access: Access) -> str:
     one = access.operation
     argument = "" if one.argument is None else render(one.argument)
     return f"{one.process} {one.function}({argument})" + ("" if access.writes else f" -> {render(one.result)}")

@@ -1,25 +1,23 @@
-"""Sequential consistency: one order of all operations that respects the order of each process, and not real time.
+"""Sequential consistency: one legal order of all operations that respects process order but not real time.
 
-Lamport 1979, "How to make a multiprocessor computer that correctly executes multiprocess programs".  A read may be as old as you like,
-as long as nobody can tell by comparing it with what he himself did or saw.  A process is a single thread of control; a client whose
-operation ended `info` goes on as another process, so nothing need come after that operation.  To take the two for one would ask for more,
-so that `invalid` is right however one sees it.
+Source: Lamport 1979, "How to make a multiprocessor computer that correctly executes multiprocess programs".  A read may be arbitrarily
+stale if that contradicts nothing that its process did or saw.  After an `info` outcome a client continues as a new process, so no operation
+has to follow that one.  Joining the two processes would only add constraints, so `invalid` is correct under either view.
 
-**Not local**: keys may not be judged one by one, nor may a prefix (what is read may be written later), so the monitor looks at
-the end.  Only groups of processes and keys that have nothing to do with each other are judged apart.
+The property is not local, so keys cannot be checked separately.  A prefix cannot be checked either, because a value may be written after it
+is read.  Only groups of processes that share no key are checked separately.
 
-How it is decided, cheapest first:
+The methods are tried cheapest first:
 
-- a linearizable history is sequentially consistent (monitors, or a short search);
-- registers with unique values: orders that must hold, by saturation (`saturation.py`), until they go in a circle, or an order
-  made from them explains every read;
-- otherwise a search (`interleavings.py`), which respects what saturation found.  NP-complete in general, so it counts steps, and
-  `unknown` is the verdict when they are spent.
+1. A linearizable history is sequentially consistent.  A specialized checker or a short search tests this.
+2. For registers with unique values, `saturation.py` derives required orderings.  It may find a cycle or a valid order.
+3. `interleavings.py` searches, using the derived orderings.  The verdict is `unknown` if its budget runs out.
 
-Cost: O(n log n) for what is linearizable, processes times operations for each pass of saturation, exponential in the number of
-processes at worst.  Any specification will do.  The evidence's kind is `no-order` (or `never-written`): its lines are a circle of
-operations each of which must come before the next; or, where only the search could tell, where the longest order found ends, and why
-no process can go on from there.
+The evidence shows a cycle of operations if saturation found one.  Otherwise it shows the end of the longest order found, and why no process
+can continue.
+
+Cost: O(n log n) if a specialized checker proves linearizability.  Each saturation pass takes processes times operations.  The search is
+exponential in the number of processes at worst.
 """
 
 from __future__ import annotations
@@ -45,23 +43,31 @@ from .saturation import Saturation
 __all__ = ["SequentiallyConsistent"]
 
 DEFAULT_BUDGET = 300_000
-"""Steps of the search; a few seconds."""
+"""The default step budget of the search, which takes a few seconds."""
 
-GLANCE = 20_000
-"""Steps that are spent on whether the history is linearizable."""
+LINEARIZABILITY_BUDGET = 20_000
+"""The step budget of the initial linearizability check."""
 
-EXPLAINING = 20_000
-"""Steps that may be spent on a longer order, for people, when there is no whole one."""
+EXPLANATION_BUDGET = 20_000
+"""The step budget for finding a longer partial order to explain a violation."""
 
 PLACED, SHOWN = 6, 8
-"""How many operations of the order are told, and how many processes, where a search ended."""
+"""The number of ordered operations, and of blocked processes, that the evidence shows."""
 
 
 @dataclass(frozen=True)
 class SequentiallyConsistent:
-    """Some order of all operations explains every result and respects each process: `SequentiallyConsistent(Register())`.
+    """Sequential consistency: one order of all operations explains every result and respects the order within each process.
 
-    Formula, cost and source: see the module.  `budget` counts steps of the search (None: unlimited).
+    Real time is ignored, so reads may be arbitrarily stale (Lamport 1979).
+
+    Evidence kinds: `no-order`, `never-written`.  Cost: close to that of linearizability on linearizable histories, and exponential in the
+    number of processes at worst.
+
+    Args:
+        specification: The sequential specification of the object.
+        budget: The maximum number of search steps, or None for no limit.  The verdict is `unknown` if it runs out.
+        functions: Check only operations with these function names.  None checks all.
     """
 
     specification: Specification = field(default_factory=Register)
@@ -70,18 +76,25 @@ class SequentiallyConsistent:
 
     @property
     def name(self) -> str:
-        """For example `SequentiallyConsistent(Register)`."""
+        """The name shown in verdicts, such as `SequentiallyConsistent(Register)`."""
         return f"SequentiallyConsistent({self.specification.name})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks at the end: what was read too early may be written later."""
+        """Return a new monitor that checks at the end of the run, because a later write can justify an earlier read."""
         return Collecting(self)
 
     def judge(self, operations: Iterable[Operation], expired: Callable[[], bool] | None = None) -> Verdict:
-        """The verdict on these operations; `expired` is asked now and then, and True ends the search with `unknown`.
+        """Check a history for sequential consistency.
+
+        Args:
+            operations: The operations of the history.
+            expired: Polled during the search.  If it returns True, the search stops and the verdict is `unknown`.
+
+        Returns:
+            The verdict, with evidence if it is invalid.
 
         Raises:
-            SpecificationError: the specification does not know an operation.
+            SpecificationError: The specification does not define an operation.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         parts = parts_of(self.specification, chosen)
@@ -89,13 +102,13 @@ class SequentiallyConsistent:
         how: dict[str, None] = {}
         for group in _groups(parts):
             members = sorted((one for part in group for one in parts[part]), key=lambda one: one.invoked)
-            status, said = self._decide(members, expired)
-            if isinstance(said, Verdict) and status is Status.INVALID:
-                return said
-            if isinstance(said, Verdict):
-                unknown = said if unknown is None else unknown
+            status, result = self._decide(members, expired)
+            if isinstance(result, Verdict) and status is Status.INVALID:
+                return result
+            if isinstance(result, Verdict):
+                unknown = result if unknown is None else unknown
             else:
-                how[said] = None
+                how[result] = None
         if unknown is not None:
             return unknown
         if not chosen:
@@ -103,22 +116,22 @@ class SequentiallyConsistent:
         return Verdict(self.name, Status.VALID, f"an order of each process's operations explains every result ({', or '.join(how)})")
 
     def _decide(self, members: Sequence[Operation], expired: Callable[[], bool] | None) -> tuple[Status, Verdict | str]:
-        """The verdict on operations that hang together, or how they were found valid."""
-        if analyse(self.specification, members, GLANCE, expired).status is Status.VALID:
+        """Check one connected group.  Return its status, with the method used if it is valid and with a verdict otherwise."""
+        if analyse(self.specification, members, LINEARIZABILITY_BUDGET, expired).status is Status.VALID:
             return Status.VALID, "it is linearizable"
         required: Required | None = None
         awaiting: Awaiting | None = None
         counting = members
-        saturation = self._saturated(members)
+        saturation = self._build_saturation(members)
         if saturation is not None:
             if saturation.unwritten is not None:
                 read = saturation.unwritten.operation
                 evidence = Evidence("never-written", told((read, "nobody wrote that")), (read.id,))
                 return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: nobody wrote that", evidence)
             if not saturation.close(expired):
-                return Status.INVALID, self._circle(saturation)
+                return Status.INVALID, self._cycle_verdict(saturation)
             order = saturation.attempt()
-            if order is not None and _explains(self.specification, order):
+            if order is not None and _is_legal(self.specification, order):
                 return Status.VALID, "by an order made from what must come before what"
             required, awaiting = saturation.required(), saturation.awaiting()
             counting = [one.operation for one in saturation.nodes]
@@ -133,13 +146,13 @@ class SequentiallyConsistent:
             return Status.UNKNOWN, Verdict(self.name, Status.UNKNOWN, f"not decided within {steps}, or before the deadline")
         further = Interleavings(self.specification, counting, required, awaiting, stubborn=True)
         try:
-            further.run(EXPLAINING, expired)
-        except Interrupted as stop:  # the verdict stands
+            further.run(EXPLANATION_BUDGET, expired)
+        except Interrupted as stop:  # already invalid, so only the explanation is cut short
             stop.heard = True
-        return Status.INVALID, self._stuck(max(further, search, key=lambda one: len(one.order())))
+        return Status.INVALID, self._dead_end_verdict(max(further, search, key=lambda one: len(one.order())))
 
-    def _saturated(self, members: Sequence[Operation]) -> Saturation | None:
-        """For registers with unique values."""
+    def _build_saturation(self, members: Sequence[Operation]) -> Saturation | None:
+        """Return the precedence graph if `members` are register accesses with unique values, or else None."""
         each = self.specification.each if type(self.specification) is Independent else self.specification
         if type(each) not in (Register, CasRegister, KeyValue):
             return None
@@ -149,7 +162,7 @@ class SequentiallyConsistent:
             return None
         return None if found.repeated() else Saturation(found)
 
-    def _circle(self, saturation: Saturation) -> Verdict:
+    def _cycle_verdict(self, saturation: Saturation) -> Verdict:
         edges = saturation.circle()
         steps = [step for edge in edges for step in (*saturation.way(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
@@ -160,7 +173,7 @@ class SequentiallyConsistent:
         evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
 
-    def _stuck(self, search: Interleavings) -> Verdict:
+    def _dead_end_verdict(self, search: Interleavings) -> Verdict:
         rows = [(one, self._refusal(one, state)) for one, state in search.stuck()]
         rows.sort(key=lambda row: (not row[1], row[0].invoked))
         order = search.order()
@@ -171,7 +184,7 @@ class SequentiallyConsistent:
         lines += told(*((one, "") for one in placed), *refused)
         if len(rows) > SHOWN:
             lines.append(f"(and {len(rows) - SHOWN} processes more, none of which can go on)")
-        # The decisive one last.
+        # The decisive operation goes last.
         operations = [*placed, *(one for one, _why in reversed(rows[:SHOWN]))]
         why = "no order of the operations explains every result and respects each process"
         evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
@@ -183,7 +196,7 @@ class SequentiallyConsistent:
 
 
 def _groups(parts: dict[Hashable, list[Operation]]) -> list[list[Hashable]]:
-    """The parts that hang together, because some process touched both, directly or by way of others."""
+    """Group the partitions that are connected, directly or indirectly, by a process that accessed both."""
     home: dict[str, int] = {}
     groups: dict[int, list[Hashable]] = {}
     for number, (part, members) in enumerate(parts.items()):
@@ -197,8 +210,8 @@ def _groups(parts: dict[Hashable, list[Operation]]) -> list[list[Hashable]]:
     return [*groups.values()]
 
 
-def _explains(specification: Specification, order: Sequence[Operation]) -> bool:
-    """Whether an order of operations is legal, part by part."""
+def _is_legal(specification: Specification, order: Sequence[Operation]) -> bool:
+    """Return True if `order` is legal for the specification in every partition."""
     states: dict[Hashable, State] = {}
     for one in order:
         part = specification.partition(one)

@@ -1,34 +1,32 @@
-"""Session guarantees, and causal consistency, which is all of them together.
+"""Session guarantees, and causal consistency, which combines all four.
 
-Terry, Demers, Petersen, Spreitzer, Theimer & Welch 1994, "Session guarantees for weakly consistent replicated data".  Every read sees some
-set of writes, and returns the newest of its key in it, in one **order of writes** that all agree on.  A guarantee says what must be
-in that set, because of the order of a session; each keeps some of the steps from one operation of a session to a later one:
+Source: Terry, Demers, Petersen, Spreitzer, Theimer & Welch 1994, "Session guarantees for weakly consistent replicated data".  Each read
+sees a set of writes and returns the newest write to its key, by one agreed order of writes.  Each guarantee adds some session edges to the
+visibility relation:
 
-=======================  ==========================================  ====================================================
-`read-your-writes`       write, then read                            a read sees its session's earlier writes
-`monotonic-reads`        read, then read                             a read sees what the session's earlier reads saw
-`monotonic-writes`       write, then write (and monotonic reads)     who sees a write sees its session's earlier writes
-`writes-follow-reads`    read, then write (and monotonic reads)      who sees a write sees what its session had read before it
-`causal`                 all four
-=======================  ==========================================  ====================================================
+=======================  ======================================  ===========================================================
+Guarantee                Session edges                           Meaning
+=======================  ======================================  ===========================================================
+`read-your-writes`       write to read                           A read sees its session's earlier writes.
+`monotonic-reads`        read to read                            A read sees all that the session's earlier reads saw.
+`monotonic-writes`       write to write, and read to read        Seeing a write implies seeing its session's earlier writes.
+`writes-follow-reads`    read to write, and read to read         Seeing a write implies seeing what its session had read.
+`causal`                 all four                                All of the above.
+=======================  ======================================  ===========================================================
 
-A write is visible to a read if such steps, and steps from a write to who read it, lead from one to the other.  Then the guarantee holds if
-and only if what is visible and of the same key, but not what was read, can come earlier in the order of writes (see
-`isolation/arbitration.py`).  Two things are taken for granted, since without them hardly anything could ever be wrong:
+A write is visible to a read if a path of these edges and reads-from edges leads to the read.  The guarantee holds if and only if every
+other visible write to the key can be ordered before the write that was read (`isolation/arbitration.py`).  Two assumptions are needed to
+make violations observable:
 
-- The writes of one session to one key are in the order in which they were made.
-- A single read of one key shows a single write, so that neither of the last two guarantees could be broken by it; they are judged by
-  those who read twice, and so together with monotonic reads.
+- A session's writes to one key take effect in program order.
+- Monotonic writes and writes-follow-reads include monotonic reads, because one read of one key can violate neither.
 
-Causal consistency is the one with an agreed order (causal convergence; Bouajjani, Enea, Guerraoui & Hamza 2017); transactions that are
-to be atomic as well are the business of `isolation/weak.py`.  Values must be unique (each key's by themselves): otherwise the verdict
-is `unknown`.  Of lists (`list-append`) what was read shows the order of versions, which is respected too; the micro-operations of a
-transaction follow one another in its session.
+Causal consistency here means causal convergence (Bouajjani, Enea, Guerraoui & Hamza 2017).  `isolation/weak.py` checks it together with
+transaction atomicity.  For lists, the observed version order is also respected.  A transaction's micro-operations are consecutive steps of
+its session.
 
-A session is a process.  A client whose operation ended `info` goes on as another process, and so in a new session: it may not
-remember what it had asked for.  A pending write counts once somebody read it.
-
-Cost: operations times sessions.  The evidence's kind is the guarantee's name, `never-written`, or `future-read`; an anomaly's for lists.
+A session is a process.  After an `info` outcome a client continues as a new process, and so starts a new session.  A pending write counts
+once it is read.  Cost: operations times sessions.
 """
 
 from __future__ import annotations
@@ -56,7 +54,7 @@ from .nodes import List, Node, appended, of_registers, of_transactions
 __all__ = ["GUARANTEES", "SessionGuarantee"]
 
 PROGRAM, SAW, VERSION = -1, -2, -3
-"""Why one comes before another, where no reader is to be named."""
+"""Edge kinds for session order, reads-from and list version order."""
 
 GUARANTEES: dict[str, tuple[str, ...]] = {
     "read-your-writes": ("wr",),
@@ -65,18 +63,34 @@ GUARANTEES: dict[str, tuple[str, ...]] = {
     "writes-follow-reads": ("rr", "rw"),
     "causal": ("wr", "rr", "ww", "rw"),
 }
-"""Which steps of a session each guarantee keeps: from a read or write to a later read or write."""
+"""The session edges of each guarantee.  For example, "wr" is an edge from a write to a later read of the same session."""
 
-BROKEN = ("garbage-read", "duplicate-elements", "incompatible-order", "G1a")
-"""What is wrong with lists, or registers, whatever a session is promised."""
+ALWAYS_INVALID = ("garbage-read", "duplicate-elements", "incompatible-order", "G1a")
+"""Transaction anomalies that violate every session guarantee."""
 
 
 @dataclass(frozen=True)
 class SessionGuarantee:
-    """What a session may rely on: `SessionGuarantee("monotonic-reads", Register())`.
+    """A session guarantee (Terry et al. 1994) or causal consistency, which limits the stale values that one process may read.
 
-    `guarantee` is one of `GUARANTEES`.  With a `workload` (`list-append` or `rw-register`) the operations are transactions, and `places`
-    says where they stand (see `Isolation`).  Formula, cost and sources: see the module.
+    Written values must be unique per key, or the verdict is `unknown`.
+
+    Evidence kinds: the guarantee's name, `never-written`, `future-read` or, for transactions, an anomaly such as `G1a`.  Cost: operations
+    times sessions.
+
+    Args:
+        guarantee: "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads" or "causal".
+        specification: A register or key-value specification.  It is not used with a `workload`.
+        workload: "list-append" or "rw-register" if the operations are transactions.
+        functions: Check only operations with these function names.  None checks all.
+        places: A function that describes where transactions are, for example by line number.
+
+    Raises:
+        SpecificationError: The guarantee or workload is unknown.
+
+    Example:
+        >>> SessionGuarantee("monotonic-reads").name
+        'SessionGuarantee(monotonic-reads, Register)'
     """
 
     guarantee: str = "causal"
@@ -86,11 +100,6 @@ class SessionGuarantee:
     places: Places = field(default=in_history, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        """Refuses guarantees and workloads that there are not.
-
-        Raises:
-            SpecificationError: says which ones there are.
-        """
         if self.guarantee not in GUARANTEES:
             raise SpecificationError(f"there is no session guarantee {self.guarantee!r}: there are {', '.join(GUARANTEES)}")
         if self.workload not in ("", "list-append", "rw-register"):
@@ -98,18 +107,18 @@ class SessionGuarantee:
 
     @property
     def name(self) -> str:
-        """For example `SessionGuarantee(monotonic-reads, Register)`."""
+        """The name shown in verdicts, such as `SessionGuarantee(monotonic-reads, Register)`."""
         return f"SessionGuarantee({self.guarantee}, {self.workload or self.specification.name})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks at the end: a value that nobody wrote yet may be written later."""
+        """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
         return Collecting(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check `operations` and return the verdict.
 
         Raises:
-            SpecificationError: one of them is no read or write, or no transaction.
+            SpecificationError: An operation is not a read or write, or not a transaction of the workload.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         if self.workload:
@@ -117,25 +126,25 @@ class SessionGuarantee:
                 history: Transactions = Lists(chosen) if self.workload == "list-append" else Transactional(chosen)
             except AmbiguityError as error:
                 return Verdict(self.name, Status.UNKNOWN, str(error))
-            wrong = next((anomaly for anomaly in history.findings.anomalies() if anomaly.kind in BROKEN), None)
+            wrong = next((anomaly for anomaly in history.findings.anomalies() if anomaly.kind in ALWAYS_INVALID), None)
             if wrong is not None:
                 evidence = Evidence(wrong.kind, (*explained(wrong, chosen, self.places),), wrong.operations)
                 return Verdict(self.name, Status.INVALID, f"{wrong.kind}: {meaning(wrong.kind)}", evidence)
             nodes = of_transactions(history)
             lists = appended(history, nodes)
-            early = self._too_early(nodes, lists)
-            return self._decided(nodes, lists) if early is None else early
+            early = self._find_future_read(nodes, lists)
+            return self._check_sessions(nodes, lists) if early is None else early
         found = registers(self.specification, chosen, f"the guarantee of {self.guarantee}")
         repeated = found.repeated()
         if repeated:
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so it is not known whose write some reads saw")
         nodes = of_registers(found)
-        unreadable = self._never_written(found, nodes)
-        unreadable = self._too_early(nodes, {}) if unreadable is None else unreadable
-        return self._decided(nodes, {}) if unreadable is None else unreadable
+        unreadable = self._find_unwritten_read(found, nodes)
+        unreadable = self._find_future_read(nodes, {}) if unreadable is None else unreadable
+        return self._check_sessions(nodes, {}) if unreadable is None else unreadable
 
-    def _never_written(self, found: Registers, nodes: Sequence[Node]) -> Verdict | None:
-        """A read of what nobody wrote."""
+    def _find_unwritten_read(self, found: Registers, nodes: Sequence[Node]) -> Verdict | None:
+        """Return an invalid verdict for the first read of a value that was never written, or None."""
         for node in nodes:
             if not node.writes and node.writer == BEGINNING and node.value != found.initial:
                 why = f"{node.operation.describe()}: nobody wrote that"
@@ -143,8 +152,8 @@ class SessionGuarantee:
                 return Verdict(self.name, Status.INVALID, why, Evidence("never-written", lines, (node.operation.id,)))
         return None
 
-    def _too_early(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict | None:
-        """A read of what nobody had written when it returned."""
+    def _find_future_read(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict | None:
+        """Return an invalid verdict for the first read of a value that was written only afterward, or None."""
         latest = {write: other for row in lists.values() for write, other in row.latest(nodes)}
         for number, node in enumerate(nodes):
             if node.writer == BEGINNING:
@@ -162,7 +171,7 @@ class SessionGuarantee:
                 return Verdict(self.name, Status.INVALID, why, Evidence("future-read", rows, (write.id, node.operation.id)))
         return None
 
-    def _decided(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict:
+    def _check_sessions(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict:
         sessions = Sessions(nodes, GUARANTEES[self.guarantee], lists)
         edges = sessions.circle()
         if edges is None:
@@ -181,13 +190,13 @@ class SessionGuarantee:
         lines = (*who, *dict.fromkeys(map(sessions.why, steps)), "So each of these would have to come before itself.")
         events = tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
         evidence = Evidence(self.guarantee, lines, tuple(one.id for one in operations), events)
-        # Two guarantees are asked for together with monotonic reads, and it may be these that are missing.
+        # Two of the guarantees include monotonic reads, so report if that is the part that failed.
         broken = self.guarantee if sessions.needs(edges) else f"{self.guarantee} is broken, as monotonic-reads"
         return Verdict(self.name, Status.INVALID, f"{broken} is broken: {decisive}", evidence)
 
 
 class Sessions:
-    """Reads and writes by session, and the steps of a session that count; of keys that are lists, who appended to them."""
+    """The visibility graph of reads and writes under the session edges `steps`.  `lists` gives the version order of list keys."""
 
     def __init__(self, nodes: Sequence[Node], steps: tuple[str, ...], lists: Mapping[Value, List]) -> None:
         self.nodes = nodes
@@ -198,28 +207,28 @@ class Sessions:
         names: dict[str, int] = {}
         self._session = [names.setdefault(node.operation.process, len(names)) for node in nodes]
         self.count = len(names)
-        # Of each session the last read and the last write; whoever counts steps knows all earlier ones through them.
+        # Link each node only to its session's last read and last write.  Earlier ones follow by transitivity.
         self.predecessors: list[list[int]] = []
         last: dict[tuple[int, str], int] = {}
         for number, node in enumerate(nodes):
             session, kind = self._session[number], "w" if node.writes else "r"
             row = [last[session, one] for one in "wr" if f"{one}{kind}" in steps and (session, one) in last]
-            # Only where a write knows its session's earlier ones is the last enough; reads need not know of each other's.
+            # A read also follows the version that it returned and its transaction's last own append.
             row += [seen for seen in (self._seen(node), *node.own[-1:]) if seen != BEGINNING and seen not in row]
             self.predecessors.append(row)
             last[session, kind] = number
         self.predecessors += self._layers.predecessors
 
     def _seen(self, node: Node) -> int:
-        """By what a read knows of what it saw: who reads its own append knows nothing of what will stand before it in the end."""
+        """Return the node through which a read sees its value.  A read of an own append reveals nothing about the final prefix."""
         return node.writer if self._owns(node) else self._layers.node(node.key, node.writer)
 
     def _owns(self, node: Node) -> bool:
-        """True if a read returned what its own transaction wrote."""
+        """Return True if a read returned a write of its own transaction."""
         return node.writer != BEGINNING and self.nodes[node.writer].operation is node.operation
 
     def circle(self) -> list[Edge] | None:
-        """Edges that go round; None if the guarantee holds."""
+        """Return the edges of a cycle that violates the guarantee, or None."""
         found = Arbitration(len(self.nodes))
         for known, unread in self._lists.values():
             for one, other in [*pairwise(known), *((known[-1], number) for number in unread if known)]:
@@ -239,7 +248,7 @@ class Sessions:
         if self._steps == ("wr",):
             self._read_your_writes(found)
         else:
-            self._visible(found)
+            self._add_visibility_edges(found)
         edges = found.circle()
         if edges is not None:
             return edges
@@ -249,15 +258,15 @@ class Sessions:
         return [*self._steps_to(reader, write), (reader, write, reader)]
 
     def way(self, edge: Edge) -> list[Edge]:
-        """Where an edge speaks of a reader that had to see the source: the steps by which it did."""
+        """Return the path that made the edge's source visible to the edge's reader, or [] if the edge names no other reader."""
         source, _target, reader = edge
         return self._steps_to(reader, source) if reader >= 0 and reader != source else []
 
     def needs(self, edges: Sequence[Edge]) -> bool:
-        """True if what a reader had to see, by this circle, follows from other steps of sessions than from read to read."""
+        """Return False if monotonic reads alone explain the cycle, although a different guarantee that includes them was requested."""
         if "rr" not in self._steps or "wr" in self._steps or len(self._steps) == 1:
             return True
-        # Where a read saw nothing the circle itself is the way to it.
+        # If the read returned the initial value, the cycle itself contains the visibility path.
         ways = [step for edge in edges for step in (edges if edge[0] == edge[2] else self.way(edge))]
         return any(why == PROGRAM and self.nodes[target].writes for _source, target, why in ways)
 
@@ -271,7 +280,7 @@ class Sessions:
         return write in seen
 
     def _read_your_writes(self, found: Arbitration) -> None:
-        """A session's own last write of a key: others of its writes need not be visible to whoever sees one."""
+        """Order each session's last write of a key before the write that its next reads return.  Visibility is not transitive here."""
         own: dict[tuple[int, Value], list[int]] = {}
         for number, node in enumerate(self.nodes):
             written = own.setdefault((self._session[number], node.key), [])
@@ -284,8 +293,8 @@ class Sessions:
                 if node.writer == BEGINNING and latest not in self.predecessors[number]:
                     self.predecessors[number].append(latest)
 
-    def _visible(self, found: Arbitration) -> None:
-        """Where a session's writes know of each other they stand in chains; else its reads do, each with the write that it saw."""
+    def _add_visibility_edges(self, found: Arbitration) -> None:
+        """Add the edges that visibility implies.  The chains are each session's writes if those are ordered, and its reads otherwise."""
         by_write = "ww" in self._steps
         chains = [session if node.writes is by_write else -1 for session, node in zip(self._session, self.nodes, strict=True)]
         marks: Iterator[tuple[int, Value, int]] = (
@@ -297,24 +306,24 @@ class Sessions:
         own = {number: node.own for number, node in enumerate(self.nodes) if node.own}
         Visibility(self.predecessors, chains).edges(reads, marks, found, own)
 
-    # -- words ------------------------------------------------------------------------------------------
+    # -- explanations -----------------------------------------------------------------------------------
 
     def why(self, edge: Edge) -> str:
-        """An edge in words."""
+        """Return a sentence that explains an edge."""
         source, target, why = edge
-        one, other = self._named(source), self._named(target)
+        one, other = self._describe(source), self._describe(target)
         if why == SAW:
             return f"{other} saw what {one} wrote"
         if why == PROGRAM:
             return f"{one} came before {other} in {self.nodes[source].operation.who}"
         if why == VERSION:
-            return f"{other} comes after {one}, as {self._named(self.witness(source, target))} shows"
+            return f"{other} comes after {one}, as {self._describe(self.witness(source, target))} shows"
         if why == source:
             return f"{one} saw none of what was written, so not {other}, which it had to see"
-        return f"{self._named(why)} returned {other}, and had to see {one} as well, which must then be older"
+        return f"{self._describe(why)} returned {other}, and had to see {one} as well, which must then be older"
 
     def witness(self, write: int, later: int) -> int:
-        """Whose read of a list shows that one append came before another: a short one of both, or the longest without the later."""
+        """Return the read that proves `write` precedes `later`: the shortest with both, or else the longest without `later`."""
         key, first, second = self.nodes[write].key, self.nodes[write].value, self.nodes[later].value
         lengths: dict[int, int] = {}
         for number, node in enumerate(self.nodes):
@@ -325,10 +334,10 @@ class Sessions:
                     lengths[number] = -len(value) if second in value else len(value)
         return max(lengths, key=lambda number: (lengths[number] < 0, lengths[number]))
 
-    def _named(self, number: int) -> str:
+    def _describe(self, number: int) -> str:
         node = self.nodes[number]
         who = f"T{node.operation.id}" if node.operation.function == "txn" else node.operation.who
         if node.writes:
             return f"{who}'s write of {shown(node.value)}{'' if node.key is None else f' to {shown(node.key)}'}"
-        value = None if node.operation.result is None else node.value  # as the history has it: a missing key may have read as nil
+        value = None if node.operation.result is None else node.value  # show None if that is what was recorded
         return f"{who}'s read of {'' if node.key is None else f'{shown(node.key)} = '}{shown(value)}"

@@ -1,20 +1,20 @@
-"""Bounded staleness: reads may be old, but by no more than some number of versions, or some time.
+"""Bounded staleness: reads may be stale by at most a number of seconds or versions.
 
-**By time** (Golab, Li & Shah 2011, "Analyzing consistency properties for fun and profit": Delta-atomicity).  A history is atomic up to t
-seconds if it is linearizable once every read may have begun t seconds earlier than it did.  So reads are stretched, and whatever decides
-linearizability decides this, with the same cost: O(n log n) where values are unique, by zones.  "Reads" are all operations that a
-specification calls pure, so this is defined for sets and queues too; one of somebody's own has to say it.  What completed in the very
-moment that is t before a read's call counts as concurrent with it.
+**By time** is Delta-atomicity (Golab, Li & Shah 2011, "Analyzing consistency properties for fun and profit").  A history is t-atomic if it
+is linearizable after the start of every read is moved t seconds earlier.  The check stretches the reads and runs the linearizability
+checker.  A read is any operation that the specification calls `pure`, so sets and queues work too.  An operation that completed exactly t
+seconds before a read began counts as concurrent with it.
 
-**By versions** (Aiyer, Alvisi & Bazzi 2005: k-atomicity).  Some order of reads and writes goes with real time, and in it every read returns
-one of the last k values written.  1-atomic is linearizable.  For k = 2 polynomial algorithms are known, for more none is (Golab et al.
-2015, "Computing k-atomicity in polynomial time"; with weights it is NP-complete).  What is done here is exact where it decides:
+**By versions** is k-atomicity (Aiyer, Alvisi & Bazzi 2005).  Some order of the operations must respect real time, and every read must
+return one of the last k values in it.  1-atomic means linearizable.  For algorithms and complexity, see Golab et al. 2015, "Computing
+k-atomicity in polynomial time".  The check here has three steps:
 
-- a linearizable history is k-atomic for every k (zones);
-- if k writes lie wholly between the write of a value and a read of it, one after the other or not, no order saves the read;
-- otherwise the search decides, over registers that remember their last k values; within its budget, or the verdict is `unknown`.
+1. If k writes lie entirely between a value's write and a read of it, the history is invalid.
+2. A linearizable key is k-atomic for every k.
+3. Other keys are searched with a register that remembers its last k values.  The verdict is `unknown` if the budget runs out.
 
-Both are local: each key by itself.  Cost: as linearizability, O(n log n) or a search; counting the writes between is linear in them.
+Both properties are local, so keys are checked separately.  Cost: that of linearizability, which is O(n log n) for unique values and a
+search otherwise.
 """
 
 from __future__ import annotations
@@ -41,19 +41,27 @@ __all__ = ["BoundedStaleness", "KAtomic"]
 
 Expired = Callable[[], bool]
 
-SAME = 1e-9
-"""A difference between times, in seconds, that is none: they are sums of decimal fractions, which floats only approach."""
+TOLERANCE = 1e-9
+"""The tolerance for comparing times, in seconds.  It absorbs floating-point rounding."""
 
 UNREAD = object()
-"""Stands for every value that nobody read."""
+"""A placeholder for every value that was never read."""
 
 
 @dataclass(frozen=True)
 class BoundedStaleness:
-    """Reads are at most so many seconds behind an atomic object: `BoundedStaleness(Register(), seconds=0.5)`.
+    """Delta-atomicity: the history is linearizable if every read may be stale by a given number of seconds.
 
-    Formula, cost and source: see the module.  Seconds are those of the history, virtual ones in a simulation.  The evidence's kind is
-    `too-stale`.
+    Evidence kind: `too-stale`.  Cost: that of checking linearizability.
+
+    Args:
+        specification: The sequential specification.  Its `pure` method must identify the reads.
+        seconds: The staleness allowed, on the history's clock (virtual time in a simulation).
+        budget: The maximum number of search steps, or None for no limit.
+        functions: Check only operations with these function names.  None checks all.
+
+    Raises:
+        SpecificationError: `seconds` is negative or not finite.
     """
 
     specification: Specification = field(default_factory=Register)
@@ -62,34 +70,36 @@ class BoundedStaleness:
     functions: frozenset[str] | None = None
 
     def __post_init__(self) -> None:
-        """Refuses what is no time.
-
-        Raises:
-            SpecificationError: it is negative, or no number.
-        """
         if not 0 <= self.seconds < float("inf"):
             raise SpecificationError(f"staleness is bounded by a number of seconds, 0 or more, and {self.seconds} is none")
 
     @property
     def name(self) -> str:
-        """For example `BoundedStaleness(Register, 0.5 s)`."""
+        """The name shown in verdicts, such as `BoundedStaleness(Register, 0.5 s)`."""
         return f"BoundedStaleness({self.specification.name}, {self.seconds:g} s)"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has grown by half."""
+        """Return a new monitor that checks each time the history grows by half."""
         return Collecting(self, growth=1.5, first=12)
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
-        """The verdict on these operations; see `linearizability.analyse` for `expired`.
+        """Check that no read is staler than `seconds`.
+
+        Args:
+            operations: The operations of the history.
+            expired: Polled during the search.  If it returns True, the search stops and the verdict is `unknown`.
+
+        Returns:
+            The verdict.  It is `unknown` if the history has no timestamps.
 
         Raises:
-            SpecificationError: the specification does not know an operation, or says of none that it is a read.
+            SpecificationError: The specification does not define an operation, or does not identify its reads.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         if self.seconds and len(chosen) > 1 and not any(one.invoked_at or one.completed_at for one in chosen):
             why = "the history has no times (all are 0), so nobody can say how many seconds old a read was"
             return Verdict(self.name, Status.UNKNOWN, why)
-        stretched = self._stretched(chosen)
+        stretched = self._stretch_reads(chosen)
         analysis = analyse(self.specification, stretched, self.budget, expired)
         by = f"{self.seconds:g} s"
         if analysis.status is Status.VALID:
@@ -100,18 +110,18 @@ class BoundedStaleness:
         if self.seconds and type(each).pure is Specification.pure and guarded(each) is not each:
             raise SpecificationError(f"{each.name} does not say which operations are reads (`pure`), so nobody can say how old one was")
         note = (f"(every read was allowed to be {by} behind)",) if self.seconds else ()
-        return _refuted(self.name, "too-stale", self.specification, analysis, chosen, note)
+        return _invalid_verdict(self.name, "too-stale", self.specification, analysis, chosen, note)
 
-    def _stretched(self, operations: Sequence[Operation]) -> list[Operation]:
-        """The operations with reads that begin earlier, and events numbered anew."""
+    def _stretch_reads(self, operations: Sequence[Operation]) -> list[Operation]:
+        """Return the operations with each read's invocation moved earlier, and with the events renumbered."""
         ends = sorted((one.completed, one.completed_at or 0.0) for one in operations if one.completed is not None)
         times = [time for _event, time in ends]
         moments: list[tuple[float, int, int]] = []
         for place, one in enumerate(operations):
             called = float(one.invoked)
             if self.seconds and one.ok and self.specification.pure(call_of(one)):
-                # Half a place before the first that completed at the earliest moment, or later.
-                at = bisect_left(times, one.invoked_at - self.seconds - SAME)
+                # Move the invocation to just before the first completion within the staleness window.
+                at = bisect_left(times, one.invoked_at - self.seconds - TOLERANCE)
                 called = min(called, ends[at][0] - 0.5) if at < len(ends) else called
             moments.append((called, 0, place))
             if one.completed is not None:
@@ -131,7 +141,7 @@ class BoundedStaleness:
 
 @dataclass(frozen=True)
 class LastVersions(Specification):
-    """A register of which a read may return any of the last so many values; if `keyed`, many of them: `write((key, value))`."""
+    """A register whose reads may return any of the last `versions` values.  If `keyed`, arguments are (key, value) pairs."""
 
     versions: int
     initial_value: Value = None
@@ -139,11 +149,11 @@ class LastVersions(Specification):
 
     @property
     def initial(self) -> State:
-        """The values that a read may return, the newest last."""
+        """The initial state.  A state is the tuple of readable values, newest last."""
         return (self.initial_value,)
 
     def step(self, state: State, call: Call) -> State | Refusal:
-        """A write adds a value and drops the oldest; a read returns one of them."""
+        """Apply a call.  A write adds a value and drops the oldest, and a read must return a value in the state."""
         assert isinstance(state, tuple)
         if call.function == "write":
             return (*state, self._pair(call.argument)[1])[-self.versions :]
@@ -152,20 +162,20 @@ class LastVersions(Specification):
         return Refusal("the last values are {}, and it returned {}", state, call.result)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
-        """A read waits for a write of its value."""
+        """Return True if `call` is a write, or if `other` writes the value that `call` read."""
         return call.function == "write" or (other.function == "write" and self._pair(other.argument)[1] == call.result)
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
-        """Values that nobody read are one."""
+        """Return a function that replaces the unread values of a state with one placeholder."""
         seen = {call.result for call in calls if call.function == "read"}
         return lambda state: tuple(value if value in seen else UNREAD for value in state) if isinstance(state, tuple) else state
 
     def partition(self, operation: Operation) -> Hashable:
-        """The key."""
+        """Return the operation's key."""
         return self._pair(operation.argument)[0]
 
     def pure(self, call: Call) -> bool:
-        """Reads are."""
+        """Return True for reads."""
         return call.function == "read"
 
     def _pair(self, argument: Value) -> tuple[Value, Value]:
@@ -174,9 +184,18 @@ class LastVersions(Specification):
 
 @dataclass(frozen=True)
 class KAtomic:
-    """Every read returns one of the last k values of an atomic register: `KAtomic(Register(), versions=2)`.
+    """k-atomicity: in some order that respects real time, every read returns one of the last k values written.
 
-    Formula, cost and sources: see the module.  The evidence's kind is `too-stale`, or `never-written`.
+    Evidence kinds: `too-stale`, `never-written`.  Cost: O(n log n) for linearizable histories with unique values, and a search otherwise.
+
+    Args:
+        specification: A register or key-value specification.
+        versions: The number k of readable versions.  1 is linearizability.
+        budget: The maximum number of search steps, or None for no limit.
+        functions: Check only operations with these function names.  None checks all.
+
+    Raises:
+        SpecificationError: `versions` is less than 1.
     """
 
     specification: Specification = field(default_factory=Register)
@@ -185,37 +204,39 @@ class KAtomic:
     functions: frozenset[str] | None = None
 
     def __post_init__(self) -> None:
-        """Refuses what is no number of versions.
-
-        Raises:
-            SpecificationError: it is less than 1.
-        """
         if self.versions < 1:
             raise SpecificationError(f"staleness is bounded by a number of versions, 1 or more, and {self.versions} is none")
 
     @property
     def name(self) -> str:
-        """For example `KAtomic(Register, 2 versions)`."""
+        """The name shown in verdicts, such as `KAtomic(Register, 2 versions)`."""
         return f"KAtomic({self.specification.name}, {self.versions} version{'' if self.versions == 1 else 's'})"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has grown by half."""
+        """Return a new monitor that checks each time the history grows by half."""
         return Collecting(self, growth=1.5, first=12)
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
-        """The verdict on these operations; see `linearizability.analyse` for `expired`.
+        """Check that every read returns one of the last `versions` values.
+
+        Args:
+            operations: The operations of the history.
+            expired: Polled during the search.  If it returns True, the search stops and the verdict is `unknown`.
+
+        Returns:
+            The verdict, with evidence if it is invalid.
 
         Raises:
-            SpecificationError: one of them is no read or write.
+            SpecificationError: An operation is neither a read nor a write.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         found = registers(self.specification, chosen, "k-atomicity")
         keys = [wrong for accesses in found.by_key().values() if (wrong := _overtaken(accesses, found, self.versions)) is not None]
         if keys:
             return self._overtaken(keys[0])
-        # Uniform operations, whatever the model calls them; the monitor of registers first, since most histories are linearizable.
+        # Normalize the operations to `read` and `write`.  Most keys are linearizable, so search only the others.
         keyed = any(access.key is not None for access in found.accesses)
-        uniform = [_uniform(access, keyed=keyed) for access in found.accesses]
+        uniform = [_normalize(access, keyed=keyed) for access in found.accesses]
         suspects = _not_atomic(found)
         judge = LastVersions(self.versions, found.initial, keyed)
         analysis = analyse(judge, [one for one in uniform if judge.partition(one) in suspects], self.budget, expired)
@@ -225,7 +246,7 @@ class KAtomic:
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         note = f"(every read was allowed to return any of the last {self.versions} values)"
-        return _refuted(self.name, "too-stale", judge, analysis, uniform, (note,))
+        return _invalid_verdict(self.name, "too-stale", judge, analysis, uniform, (note,))
 
     def _overtaken(self, rows: Sequence[tuple[Operation, str]]) -> Verdict:
         read = rows[-1][0]
@@ -239,8 +260,8 @@ class KAtomic:
         return Verdict(self.name, Status.INVALID, why, evidence)
 
 
-def _uniform(access: Access, *, keyed: bool) -> Operation:
-    """A read or write as `LastVersions` knows them."""
+def _normalize(access: Access, *, keyed: bool) -> Operation:
+    """Convert an access into the `read` or `write` operation that `LastVersions` expects."""
     value = access.value if access.writes else None
     argument = (access.key, value) if keyed else value
     if access.writes:
@@ -249,14 +270,14 @@ def _uniform(access: Access, *, keyed: bool) -> Operation:
 
 
 def _not_atomic(found: Registers) -> dict[Value, None]:
-    """The keys that are not linearizable at a glance."""
+    """Return the keys that cannot be shown linearizable without a search."""
     register = Register(found.initial)
-    keys = {key: [_uniform(access, keyed=False) for access in accesses] for key, accesses in found.by_key().items()}
+    keys = {key: [_normalize(access, keyed=False) for access in accesses] for key, accesses in found.by_key().items()}
     return {key: None for key, members in keys.items() if analyse(register, members, 0).status is not Status.VALID}
 
 
 def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> list[tuple[Operation, str]] | None:
-    """A read that no order saves: with what it read, and so many writes that lie wholly between the two."""
+    """Return evidence rows for a read of an unwritten value, or of one that `versions` later writes replaced.  Otherwise return None."""
     by_value: dict[Value, list[Operation]] = {}
     for access in accesses:
         if access.writes:
@@ -274,7 +295,7 @@ def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> l
             continue
         since = max((one.completed or 0 for one in writers), default=-1)
         between: list[Operation] = []
-        # Backwards from the read; what returned before that write was called lies before it.
+        # Scan backward from the read, and stop at writes that completed before the write that it returned.
         for place in range(bisect_left(returns, read.invoked) - 1, -1, -1):
             if returns[place] < since or len(between) == versions:
                 break
@@ -288,10 +309,10 @@ def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> l
     return None
 
 
-def _refuted(
+def _invalid_verdict(
     name: str, kind: str, specification: Specification, analysis: Analysis, operations: Sequence[Operation], note: tuple[str, ...]
 ) -> Verdict:
-    """An invalid verdict in the words of the search, about the operations as they were."""
+    """Build an invalid verdict from the search's explanation, using the event indices of the original `operations`."""
     assert analysis.deepest is not None
     explanation = explain(analysis.specification or specification, analysis.deepest, analysis.reason)
     known = {one.id: one for one in operations}

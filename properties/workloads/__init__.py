@@ -1,7 +1,10 @@
-"""Jepsen's shelf of checkers: what workloads promise that are no sequential object and no transactions.
+"""Checkers for Jepsen's standard workloads, such as bank, set, queue and kafka.
 
-Each is a property, to be used in a scenario or with `killpoint check FILE --model NAME`.  Sources: Jepsen's `checker.clj` and `tests/`,
-whose verdicts these follow, but for operations with unknown outcomes, which are allowed all that they may have done.
+Each checker is a property.  Use it in a scenario or with `killpoint check FILE --model NAME`.  Most make one or two passes over the
+history, and the tests compare them with brute-force oracles.
+
+The verdicts follow Jepsen's `checker.clj` and `tests/`, except that an operation of unknown outcome is allowed every effect that it could
+have had.
 """
 
 from __future__ import annotations

@@ -1,11 +1,10 @@
-"""Money that is moved between accounts, and none made or lost on the way (Jepsen's `bank`).
+"""Jepsen's `bank` workload: transfers between accounts must conserve the total.
 
-Transfers keep the total, so it does not matter which of them happened: every read of all accounts must show the same sum.  That
-holds of snapshot isolation and above; a read that shows one half of a transfer gives itself away.  Unknown outcomes need no care at
-all, which is what makes the test a good one.
+Every read of all accounts must show the same sum, whichever transfers succeeded.  Unknown outcomes therefore need no special handling.
+Snapshot isolation and stronger levels guarantee this, and a read that sees half of a transfer violates it.
 
-Prior art: Jepsen's `tests/bank.clj`, whose kinds of error are kept.  New is that a total nobody named is taken from the first read,
-and that a wrong sum is compared with the transfers under way.
+The error kinds follow Jepsen's `tests/bank.clj`.  Unlike Jepsen, this checker can take the total from the first read, and it looks for a
+concurrent transfer that explains a wrong sum.
 """
 
 from __future__ import annotations
@@ -30,14 +29,17 @@ KINDS = ("unexpected-account", "repeated-account", "missing-account", "nil-balan
 class Bank(Workload):
     """Every read of all accounts shows the same total: `transfer((from, to, amount))`, `read() -> ((account, balance), ...)`.
 
-    The argument of a transfer may be a map with `from`, `to` and `amount`; it is only looked at to explain a wrong total.  Balances
-    are whole numbers, by account, or in the order of the accounts.
+    A transfer's argument may also be a map with `from`, `to` and `amount`.  It is used only to explain a wrong total.  A read returns
+    integer balances, either by account or as a plain sequence.  Each account must have exactly one balance, and plain sequences must be as
+    long as in the first read.
 
-    Formula: the balances of every read sum up to `total`, by default what the first read shows; none is negative unless `negative`
-    says so; no account has no balance, or two, or is not one of `accounts`, if they are given; balances without accounts are as many as in
-    the first read.  Cost: linear.
+    Evidence kinds: `unexpected-account`, `repeated-account`, `missing-account`, `nil-balance`, `wrong-total`, `negative-balance`.  Cost:
+    linear.
 
-    The evidence's kind is `unexpected-account`, `repeated-account`, `missing-account`, `nil-balance`, `wrong-total` or `negative-balance`.
+    Args:
+        total: The expected sum of the balances.  None takes it from the first read.
+        negative: Allow negative balances.
+        accounts: The accounts that a read may show.  None allows any.
     """
 
     total: int | None = None
@@ -57,7 +59,7 @@ class Bank(Workload):
             if one.function == "transfer" and one.outcome is not FAIL:
                 self._amount(one)
         total, assumed = self.total, ""
-        rows = next(map(_rows, reads))
+        rows = next(map(_positional_count, reads))
         findings = Findings(self.name, *KINDS)
         for read in reads:
             balances = self._balances(read)
@@ -67,16 +69,16 @@ class Bank(Workload):
             seen = sum(amounts)
             if total is None and not nil and not unexpected:
                 total, assumed = seen, f" (as the first read, {ended(read)}, shows)"
-            if rows and 0 < _rows(read) != rows:
+            if rows and 0 < _positional_count(read) != rows:
                 kind = "missing-account" if len(balances) < rows else "unexpected-account"
                 self._note(findings, kind, read, f"shows {counted(len(balances), 'account')}, and the first read {rows}")
             elif unexpected:
-                self._note(findings, "unexpected-account", read, f"shows an account that there is not: {_some(unexpected)}")
+                self._note(findings, "unexpected-account", read, f"shows an account that there is not: {_format_accounts(unexpected)}")
             elif isinstance(read.result, tuple) and len(balances) < len(read.result):
                 twice = [account for account, times in Counter(account for account, _balance in read.result).items() if times > 1]
-                self._note(findings, "repeated-account", read, f"shows more than one balance of {_some(twice)}")
+                self._note(findings, "repeated-account", read, f"shows more than one balance of {_format_accounts(twice)}")
             elif nil:
-                self._note(findings, "nil-balance", read, f"shows no balance of {_some(nil)}")
+                self._note(findings, "nil-balance", read, f"shows no balance of {_format_accounts(nil)}")
             elif total is not None and seen != total:
                 self._note_total(findings, read, total, assumed, operations)
             elif not self.negative and amounts and min(amounts) < 0:
@@ -88,7 +90,7 @@ class Bank(Workload):
         result = read.result
         accounts = mapping(result)
         if accounts and {*map(type, accounts.values())} == {int}:
-            return accounts  # type: ignore[return-value]  # which has just been seen
+            return accounts  # type: ignore[return-value]  # all values are ints
         if accounts is None and isinstance(result, tuple):
             accounts = dict(enumerate(result))
         if accounts is None:
@@ -122,7 +124,7 @@ class Bank(Workload):
             findings.note("wrong-total", lambda: "", read)
             return
         seen = sum(balance for balance in self._balances(read).values() if balance is not None)
-        transfers = (one for one in operations if one.function == "transfer" and one.outcome is not FAIL and _overlap(one, read))
+        transfers = (one for one in operations if one.function == "transfer" and one.outcome is not FAIL and _overlaps(one, read))
         half = [one for one in transfers if abs(self._amount(one)) == abs(seen - total)][:1]
         hint = f"; {ended(half[0])} moved just the difference meanwhile" if half else ""
         findings.note(
@@ -130,17 +132,17 @@ class Bank(Workload):
         )
 
 
-def _rows(read: Operation) -> int:
-    """How many balances a read shows in a row, without their accounts; 0 if they have some."""
+def _positional_count(read: Operation) -> int:
+    """Return the number of balances in a read that lists them without accounts, or 0 for any other read."""
     result = read.result
     return len(result) if isinstance(result, tuple) and result and not isinstance(result[0], tuple) else 0
 
 
-def _overlap(transfer: Operation, read: Operation) -> bool:
-    """True if the transfer may have been half done when the read took place."""
+def _overlaps(transfer: Operation, read: Operation) -> bool:
+    """Return True if the transfer is concurrent with the read."""
     before = transfer.invoked < (read.completed or 0)
     return before and (transfer.completed is None or transfer.completed > read.invoked)
 
 
-def _some(accounts: Sequence[Value]) -> str:
+def _format_accounts(accounts: Sequence[Value]) -> str:
     return listed([render(account) for account in accounts[:TOLD]])

@@ -1,10 +1,10 @@
-"""Writes that are seen in an order in which they cannot have happened: Jepsen's `causal-reverse`.
+"""Jepsen's `causal-reverse` workload: writes must become visible in real-time order.
 
-Each write inserts a value of its own, and a read shows all that are there.  If a write was acknowledged before another began, no read
-may show the later one without the earlier one: that would be strict serializability violated, though not serializability.
+Each write inserts a unique value, and a read returns all values.  If one write was acknowledged before another began, no read may show the
+later write without the earlier one.  Such a read violates strict serializability, but not serializability.
 
-For a read it is enough to know which of its values began last: all that was acknowledged before that must be in it.  How many those
-are is known after sorting, so what is missing is only looked for where the number is wrong.
+For each read, only the last-invoked write that it shows matters: every write acknowledged before that one must be present.  The checker
+compares counts first, and looks for the missing value only if the count is too low.
 """
 
 from __future__ import annotations
@@ -30,14 +30,12 @@ NEVER = 1 << 62
 
 @dataclass(frozen=True)
 class CausalReverse(Workload):
-    """No read shows a write without one that was acknowledged before it began: `write(x)`, `read() -> (x, ...)`.
+    """No read shows a write but misses one that was acknowledged before it began: `write(x)`, `read() -> (x, ...)`.
 
-    Formula: for each value in a read, every value whose write ended `ok` before all writes of the former began is in it too.  Also, no
-    read shows what was not yet written, or by writes that failed only.  Where reads ask for a key, `read((key, None)) -> (key, (x, ...))`,
-    or all arguments of writes and all that reads return are pairs of a key and the rest, keys are judged on their own.
-    Cost: O(n log n) and what was read.
+    A read must also not show a value that was not written yet, or whose writes all failed.  Keys are checked separately if reads name a
+    key, as in `read((key, None)) -> (key, (x, ...))`, or if all write arguments and read results are (key, value) pairs.
 
-    The evidence's kind is `causal-reverse`, `unexpected` or `aborted-read`.
+    Evidence kinds: `causal-reverse`, `unexpected`, `aborted-read`.  Cost: O(n log n) plus the size of the reads.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"write", "read"})
@@ -48,20 +46,20 @@ class CausalReverse(Workload):
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
             return self._unknown("nothing was ever read")
-        keyed = _keyed(operations)
+        keyed = _is_keyed(operations)
         parts = _by_key(operations) if keyed else {None: operations}
         for part in parts.values():
-            _Part(part, keyed=keyed).judge(findings)
+            _KeyHistory(part, keyed=keyed).judge(findings)
         return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} in accordance with real time")
 
 
-def _keyed(operations: Sequence[Operation]) -> bool:
-    """True if every write, and every result of a read, is a pair of key and value, as Jepsen's independent keys have it.
+def _is_keyed(operations: Sequence[Operation]) -> bool:
+    """Return True if the operations use (key, value) pairs, like Jepsen's independent keys.
 
     Raises:
-        SpecificationError: some read asks for a key, and another operation names none.
+        SpecificationError: One read names a key but another operation does not.
     """
-    if any(one.function == "read" and _asked(one) for one in operations):
+    if any(one.function == "read" and _names_key(one) for one in operations):
         for one in operations:
             _check_key(one)
         return True
@@ -73,18 +71,18 @@ def _keyed(operations: Sequence[Operation]) -> bool:
             pair = one.result
             if not isinstance(pair, tuple) or len(pair) != 2 or not isinstance(pair[1], tuple | None):
                 return False
-            if isinstance(pair[0], tuple) and len(pair[0]) == 2:  # A read of two pairs, and not of one key.
+            if isinstance(pair[0], tuple) and len(pair[0]) == 2:  # two pair-valued elements, not a key and its elements
                 return False
     return True
 
 
-def _asked(read: Operation) -> bool:
-    """True if a read is invoked with a key and nothing, which makes no sense where there are none."""
+def _names_key(read: Operation) -> bool:
+    """Return True if the read's argument is `(key, None)`."""
     return isinstance(read.argument, tuple) and len(read.argument) == 2 and read.argument[1] is None
 
 
 def _check_key(one: Operation) -> None:
-    """Raise an error if an operation does not say whose it is, though others do."""
+    """Raise `SpecificationError` if an operation in a keyed history lacks its key."""
     asked, told = one.argument, one.result
     if not isinstance(asked, tuple) or len(asked) != 2:
         raise malformed(CausalReverse.__name__, one, "it names no key, (key, value), though reads of this history do")
@@ -97,17 +95,17 @@ def _check_key(one: Operation) -> None:
 def _by_key(operations: Sequence[Operation]) -> Mapping[Value, list[Operation]]:
     parts: dict[Value, list[Operation]] = {}
     for one in operations:
-        pair = one.argument if one.function == "write" or _asked(one) else one.result
+        pair = one.argument if one.function == "write" or _names_key(one) else one.result
         if isinstance(pair, tuple):
             parts.setdefault(pair[0], []).append(one)
     return parts
 
 
-class _Part:
-    """Writes and reads of one key; `keyed` if they name it."""
+class _KeyHistory:
+    """The writes and reads of one key.  `keyed` is True if their values are (key, value) pairs."""
 
     def __init__(self, operations: Sequence[Operation], *, keyed: bool) -> None:
-        self._keyed = keyed
+        self._is_keyed = keyed
         self._reads = [one for one in operations if one.function == "read" and one.ok]
         self._first: dict[Value, Operation] = {}
         self._failed: dict[Value, Operation] = {}
@@ -115,7 +113,7 @@ class _Part:
         for one in operations:
             if one.function != "write":
                 continue
-            value = self._part(one.argument)
+            value = self._strip_key(one.argument)
             if one.outcome is FAIL:
                 self._failed.setdefault(value, one)
                 continue
@@ -124,18 +122,18 @@ class _Part:
                 acknowledged[value] = one
         self._acknowledged = sorted(acknowledged.values(), key=lambda one: one.completed or 0)
         self._ends = [one.completed or 0 for one in self._acknowledged]
-        self._rank = {self._part(one.argument): rank for rank, one in enumerate(self._acknowledged)}
+        self._rank = {self._strip_key(one.argument): rank for rank, one in enumerate(self._acknowledged)}
 
-    def _part(self, value: Value) -> Value:
-        return value[1] if self._keyed and isinstance(value, tuple) else value
+    def _strip_key(self, value: Value) -> Value:
+        return value[1] if self._is_keyed and isinstance(value, tuple) else value
 
     def _elements(self, read: Operation) -> tuple[Value, ...]:
-        if self._keyed:
-            read = msgspec.structs.replace(read, result=self._part(read.result))
+        if self._is_keyed:
+            read = msgspec.structs.replace(read, result=self._strip_key(read.result))
         return collection(CausalReverse.__name__, read)
 
     def judge(self, findings: Findings) -> None:
-        """Note what is wrong with each read."""
+        """Record the violations of each read in `findings`."""
         for read in self._reads:
             shown = dict.fromkeys(self._elements(read))
             last: Operation | None = None
@@ -150,8 +148,8 @@ class _Part:
             due = bisect_left(self._ends, last.invoked)
             rank, none = self._rank, len(self._ends)
             if sum(rank.get(value, none) < due for value in shown) < due:
-                missing = next(one for one in self._acknowledged if self._part(one.argument) not in shown)
-                findings.note("causal-reverse", partial(_reversed, read, last, missing), missing, last, read)
+                missing = next(one for one in self._acknowledged if self._strip_key(one.argument) not in shown)
+                findings.note("causal-reverse", partial(_describe_reversal, read, last, missing), missing, last, read)
 
     def _note_unexpected(self, value: Value, read: Operation, findings: Findings) -> None:
         failed = self._failed.get(value)
@@ -161,7 +159,7 @@ class _Part:
             findings.note("unexpected", lambda: f"{ended(read)} shows {render(value)}, which nobody had written by then", read)
 
 
-def _reversed(read: Operation, last: Operation, missing: Operation) -> str:
+def _describe_reversal(read: Operation, last: Operation, missing: Operation) -> str:
     return (
         f"{ended(read)} shows {render(last.argument)}, and not {render(missing.argument)}, though {ended(missing)} had ended "
         f"before {ended(last)} began"

@@ -1,4 +1,4 @@
-"""Several checkers over one history, each with its own verdict; the worst status is the status of all (Jepsen's `compose`)."""
+"""Run several checkers on one history and report the worst status, like Jepsen's `compose`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..verdict import Evidence, Monitor, Property, Status, Verdict
 
 __all__ = ["Compose", "composed"]
 
-BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
+SEVERITY = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
 
 @runtime_checkable
@@ -21,21 +21,28 @@ class _Judge(Protocol):
 
 
 def composed(verdicts: Sequence[Verdict]) -> Verdict:
-    """One verdict out of several: the worst status, with a line or more on each, and the evidence of the first that is invalid."""
+    """Combine several verdicts into one.
+
+    Args:
+        verdicts: The verdicts to combine.
+
+    Returns:
+        A verdict with the worst status and every reason.  Its evidence is based on the first invalid verdict.
+    """
     name = f"Compose({', '.join(verdict.name for verdict in verdicts)})"
-    status = max((verdict.status for verdict in verdicts), key=BADNESS.index, default=Status.VALID)
+    status = max((verdict.status for verdict in verdicts), key=SEVERITY.index, default=Status.VALID)
     reason = "; ".join(f"{verdict.name} is {verdict.status.value}: {verdict.reason}" for verdict in verdicts)
     worst = next((verdict for verdict in verdicts if verdict.status is Status.INVALID), None)
     if worst is None or worst.evidence is None:
         return Verdict(name, status, reason)
     lines: list[str] = []
     for verdict in verdicts:
-        # What the reason says already is not said again.
+        # The combined reason already gives the first invalid verdict's reason.
         lines.append(f"{verdict.name} is {verdict.status.value}:{'' if verdict is worst else f' {verdict.reason}'}")
         lines += [f"    {line}" for line in verdict.evidence.lines] if verdict.evidence is not None else []
-    told = worst.evidence
-    # A smaller run must fail in the same way, so the kind says whose evidence it is.
-    evidence = Evidence(f"{worst.name}: {told.kind}", tuple(lines), told.operations, told.events, told.hosts)
+    first = worst.evidence
+    # Shrinking must preserve the failure, so the kind includes the property's name.
+    evidence = Evidence(f"{worst.name}: {first.kind}", tuple(lines), first.operations, first.events, first.hosts)
     failed = [verdict.name for verdict in verdicts if verdict.status is Status.INVALID]
     others = f" ({', '.join(failed[1:])} fail{'' if len(failed) > 2 else 's'} too)" if len(failed) > 1 else ""
     return Verdict(name, status, f"{worst.name}: {worst.reason}{others}", evidence)
@@ -43,13 +50,16 @@ def composed(verdicts: Sequence[Verdict]) -> Verdict:
 
 @dataclass(frozen=True, init=False)
 class Compose:
-    """Several properties as one: `Compose(Bank(), Stats())`.  What must hold is what each of them says must hold.
+    """A combination of properties that holds if all of them hold: `Compose(Bank(), Stats())`.
 
-    The verdict's status is the worst of theirs, `invalid` before `unknown` before `valid`; its reason and lines tell of each.  The
-    evidence's kind is that of the first property that is `invalid`, with its name.  Cost: the sum of theirs.
+    The status is the worst of the parts: `invalid`, then `unknown`, then `valid`.  The evidence kind is that of the first invalid part,
+    prefixed with its name.  Cost: the sum of the parts.
+
+    Args:
+        *properties: The properties to check.
 
     Raises:
-        SpecificationError: one of them is no property.
+        SpecificationError: An argument is not a property instance.
     """
 
     properties: tuple[Property, ...]
@@ -64,18 +74,18 @@ class Compose:
 
     @property
     def name(self) -> str:
-        """For example `Compose(Bank, Stats)`."""
+        """The name shown in verdicts, such as `Compose(Bank, Stats)`."""
         return f"Compose({', '.join(prop.name for prop in self.properties)})"
 
     def start(self) -> Monitor:
-        """A fresh monitor: one of each property."""
+        """Return a new monitor that feeds each event to every property."""
         return _ComposeMonitor(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations, if all the properties are of operations.
+        """Check `operations` against every property and return the combined verdict.
 
         Raises:
-            SpecificationError: one of the properties looks at events, or cannot understand an operation.
+            SpecificationError: A property needs the events of a run, or rejects an operation.
         """
         given = [*operations]
         verdicts = []

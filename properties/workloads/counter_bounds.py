@@ -1,12 +1,10 @@
-"""A counter between its bounds (Jepsen's `counter`).
+"""Jepsen's `counter` checker: each read must lie between a lower and an upper bound.
 
-What a read may return is bounded by what must have been added when it began and what may have been added when it ended.  The lower
-bound counts increments that were acknowledged before the read began, and decrements that had begun before it ended; the upper bound
-the other way round.  An operation with an unknown outcome may count from its beginning on, for ever; a failed one never does.
+The lower bound counts the increments acknowledged before the read began and the decrements invoked before it ended.  The upper bound swaps
+the roles.  An operation of unknown outcome may count at any time after its invocation.  A failed one never counts.
 
-A counter within its bounds need not be linearizable: two reads one after the other may still contradict each other.  The
-specification `Counter` is the sharper question; this one is answered in linear time for any amounts, and suits counters that only
-promise to converge.
+A counter within its bounds need not be linearizable, because consecutive reads may still contradict each other.  Check the `Counter`
+specification for that.  This checker needs no search, whatever the amounts.
 """
 
 from __future__ import annotations
@@ -28,14 +26,18 @@ __all__ = ["CounterBounds"]
 
 @dataclass(frozen=True)
 class CounterBounds(Workload):
-    """Reads of a counter are neither below what must have been added nor above what may have been.
+    """Every counter read lies between the sum that was certainly added and the sum that may have been added.
 
-    `add(n)`, `inc()` and `dec()` (or `incr`, `increment` and so on) by one unless told, `read() -> n`, from `initial` on.
+    The operations are `add(n)`, `inc()`, `dec()` and `read() -> n`.  Spellings such as `incr` and `increment` also work, and the default
+    amount is 1.
 
-    Formula: `initial` + acknowledged increments that ended before the read began + decrements that began before it ended <= read
-    <= `initial` + increments that began before it ended + acknowledged decrements that ended before it began.  Cost: O(n log n).
+    The lower bound is `initial`, plus increments acknowledged before the read began, minus decrements invoked before it ended.  The upper
+    bound is `initial`, plus increments invoked before the read ended, minus decrements acknowledged before it began.
 
-    The evidence's kind is `below-bounds` or `above-bounds`.
+    Evidence kinds: `below-bounds`, `above-bounds`.  Cost: O(n log n).
+
+    Args:
+        initial: The counter's initial value.
     """
 
     initial: int = 0
@@ -50,7 +52,7 @@ class CounterBounds(Workload):
         findings = Findings(self.name, "below-bounds", "above-bounds")
         counter = Counter()
         reads = 0
-        # What was surely added, and taken away, and what may have been.
+        # The acknowledged increments and decrements, and the highest and lowest possible values.
         up, down, most, least = 0, 0, self.initial, self.initial
         sure: dict[int, tuple[int, int]] = {}
         for beginning, one in events(operations):
@@ -72,14 +74,14 @@ class CounterBounds(Workload):
         return self._valid(f"{counted(reads, 'read')} within the bounds")
 
     def _compare(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
-        """`taken`: whether something may have been taken away by then."""
+        """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
         value = whole(read.result)
         if value is None:
             raise malformed(self.name, read, f"a read returns a whole number, not {render(read.result)}")
         if value < low:
-            findings.note("below-bounds", partial(_below, read, low, taken=taken), read)
+            findings.note("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
         elif value > high:
-            findings.note("above-bounds", partial(_above, read, high), read)
+            findings.note("above-bounds", partial(_describe_too_high, read, high), read)
 
     def _amount(self, counter: Counter, operation: Operation) -> int:
         amount = whole(counter.amount(operation.function, operation.argument))
@@ -88,10 +90,10 @@ class CounterBounds(Workload):
         return amount
 
 
-def _below(read: Operation, low: int, *, taken: bool) -> str:
+def _describe_too_low(read: Operation, low: int, *, taken: bool) -> str:
     less = ", less all that may have been taken away," if taken else ""
     return f"{ended(read)} returned {render(read.result)}, and acknowledged operations{less} make it at least {low}"
 
 
-def _above(read: Operation, high: int) -> str:
+def _describe_too_high(read: Operation, high: int) -> str:
     return f"{ended(read)} returned {render(read.result)}, and all that had begun by then make it at most {high}"

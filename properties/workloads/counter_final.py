@@ -1,11 +1,9 @@
-"""What a counter comes to in the end (Maelstrom's `g-counter` and `pn-counter`).
+"""Check the final value of an eventually consistent counter, like Maelstrom's `g-counter` and `pn-counter`.
 
-A counter that only promises to converge may return anything while it is changed, which `bounds` would call wrong.  But once nobody changes
-it any more, and some time has passed, everybody must read the sum of what was added.  An add of unknown outcome counts or does not, so
-there may be many sums; which, is a set of bits, one for each number from the least to the greatest.
+Such a counter may return stale values while it changes, which `CounterBounds` would reject.  After the last change, every process must
+eventually read the sum.  Each add of unknown outcome may or may not count, so the possible sums are kept as a bit set.
 
-Maelstrom marks the reads that it asks for in the end.  Here it is the last operation of each process, if it is a read that began after
-all changes had returned.
+Maelstrom marks its final reads.  Here a final read is a process's last operation, if it is a read that began after all changes returned.
 """
 
 from __future__ import annotations
@@ -25,18 +23,20 @@ from .workload import Workload
 __all__ = ["CounterFinal"]
 
 WIDEST = 1 << 26
-"""Between the least and the greatest sum: where there is more, all between them are taken to be possible."""
+"""The widest range of sums tracked exactly.  In a wider range, every value is accepted."""
 
 
 @dataclass(frozen=True)
 class CounterFinal(Workload):
-    """In the end everybody reads the sum of what was added: `add(n)`, `inc()`, `dec()`, `read() -> n`, from `initial` on.
+    """Every final read returns the sum of all changes: `add(n)`, `inc()`, `dec()`, `read() -> n`.
 
-    Formula: each process whose last operation is a read that began after all changes had returned read `initial` + what was acknowledged
-    + some of what ended with an unknown outcome.  If there is no such read, the verdict is `unknown`.  Cost: O(n), and for each change of
-    unknown outcome the difference between the greatest and the least sum, in words of 64.
+    A final read is a process's last operation, if it began after all changes returned.  It must equal `initial` plus the acknowledged
+    changes plus any subset of those with unknown outcome.  Without a final read the verdict is `unknown`.
 
-    The evidence's kind is `wrong-sum`.
+    Evidence kind: `wrong-sum`.  Cost: O(n), plus one pass over a bit set of the possible sums for each change of unknown outcome.
+
+    Args:
+        initial: The counter's initial value.
     """
 
     initial: int = 0
@@ -53,10 +53,10 @@ class CounterFinal(Workload):
         if not reads:
             return self._unknown("no process ended with a read that began after the last change")
         total = self.initial + sum(self._amount(one) for one in changes if one.outcome is OK)
-        doubtful = [self._amount(one) for one in changes if one.pending]
-        low, high = total + sum(one for one in doubtful if one < 0), total + sum(one for one in doubtful if one > 0)
+        uncertain = [self._amount(one) for one in changes if one.pending]
+        low, high = total + sum(one for one in uncertain if one < 0), total + sum(one for one in uncertain if one > 0)
         possible = 1
-        for amount in doubtful if high - low <= WIDEST else ():
+        for amount in uncertain if high - low <= WIDEST else ():
             possible |= possible << abs(amount)
         findings = Findings(self.name, "wrong-sum")
         for read in reads:
@@ -64,7 +64,7 @@ class CounterFinal(Workload):
             if value is None:
                 raise malformed(self.name, read, f"a read returns a whole number, not {render(read.result)}")
             if not low <= value <= high or (high - low <= WIDEST and not possible >> (value - low) & 1):
-                findings.note("wrong-sum", partial(_wrong, read, low, high), read)
+                findings.note("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
         return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} of what was added")
 
     def _amount(self, operation: Operation) -> int:
@@ -74,6 +74,6 @@ class CounterFinal(Workload):
         return amount
 
 
-def _wrong(read: Operation, low: int, high: int) -> str:
+def _describe_wrong_sum(read: Operation, low: int, high: int) -> str:
     sums = f"{low}" if low == high else f"some sum from {low} to {high}, as nobody knows of some changes whether they happened"
     return f"{ended(read)} returned {render(read.result)} after the last change, and what was added makes {sums}"

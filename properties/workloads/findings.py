@@ -1,8 +1,7 @@
-"""What a workload's checker found, and how it is told to a person.
+"""Collect the violations that a workload checker finds, and turn them into a verdict.
 
-A violation may occur a million times; it is counted each time and put into words a few times.  What is told first, and what the
-evidence's kind is, is the gravest kind that occurred, in the order in which the checker names its kinds.  The reason is a sentence
-on the first violation of that kind; the lines show its operations, then sentences on others.
+A violation may occur a million times, so all are counted but only a few are described.  The verdict reports the most severe kind that
+occurred.  Its reason describes the first violation of that kind.  Its lines show that violation's operations and then the other violations.
 """
 
 from __future__ import annotations
@@ -17,50 +16,50 @@ from ..verdict import Evidence, Status, Verdict
 __all__ = ["Findings", "began", "counted", "ended", "listed"]
 
 TOLD = 5
-"""How many violations of the decisive kind are put into words."""
+"""The maximum number of violations described per kind."""
 
 
 class Findings:
-    """Violations by kind; `kinds` names all there can be, the gravest first."""
+    """A collector of violations.  `kinds` lists all possible kinds, most severe first."""
 
     def __init__(self, name: str, *kinds: str) -> None:
         self.name = name
         self.counts = dict.fromkeys(kinds, 0)
-        self._told: dict[str, list[tuple[str, tuple[Operation, ...], Sequence[str]]]] = {kind: [] for kind in kinds}
+        self._examples: dict[str, list[tuple[str, tuple[Operation, ...], Sequence[str]]]] = {kind: [] for kind in kinds}
 
     def note(self, kind: str, sentence: Callable[[], str], *operations: Operation, lines: Sequence[str] = ()) -> None:
-        """Put a violation down, with the operations that it is about, the decisive one last.
+        """Record a violation and the operations involved, with the decisive one last.
 
-        `lines` are shown instead of a table of these.
+        `sentence` is called only for the first few violations.  `lines`, if given, replaces the table of operations.
         """
         self.counts[kind] += 1
         if self.wants(kind):
-            self._told[kind].append((sentence(), tuple({one.id: one for one in operations}.values()), lines))
+            self._examples[kind].append((sentence(), tuple({one.id: one for one in operations}.values()), lines))
 
     def wants(self, kind: str) -> bool:
-        """True if the next violation of this kind will be put into words."""
-        return len(self._told[kind]) < TOLD
+        """Return True if the next violation of this kind will be described and not only counted."""
+        return len(self._examples[kind]) < TOLD
 
     def __bool__(self) -> bool:
         return any(self.counts.values())
 
     def verdict(self) -> Verdict:
-        """The `invalid` verdict on what was found, which is something."""
+        """Return the `invalid` verdict.  At least one violation must have been recorded."""
         found = [kind for kind, count in self.counts.items() if count]
         kind = found[0]
-        told = self._told[kind]
-        sentence, operations, instead = told[0]
-        lines = [*(instead or _table(operations)), *(one for one, _operations, _instead in told[1:])]
-        more = self.counts[kind] - len(told)
+        examples = self._examples[kind]
+        sentence, operations, instead = examples[0]
+        lines = [*(instead or _table(operations)), *(one for one, _operations, _instead in examples[1:])]
+        more = self.counts[kind] - len(examples)
         lines += [f"and {more} more of this kind"] if more else []
-        lines += [f"also {other}, {counted(self.counts[other], 'time')}: {self._told[other][0][0]}" for other in found[1:]]
+        lines += [f"also {other}, {counted(self.counts[other], 'time')}: {self._examples[other][0][0]}" for other in found[1:]]
         others = f" ({self.counts[kind]} of this kind)" if self.counts[kind] > 1 else ""
         evidence = Evidence(kind, tuple(lines), tuple(one.id for one in operations))
         return Verdict(self.name, Status.INVALID, f"{kind}: {sentence}{others}", evidence)
 
 
 def _table(operations: Sequence[Operation]) -> list[str]:
-    """`c1 read()   4 s .. 5.2 s   -> (17,)`, in columns, in the order in which they began."""
+    """Format operations as aligned rows in invocation order, such as `c1 read()   4 s .. 5.2 s   -> (17,)`."""
     rows = []
     ordered = sorted(operations, key=lambda one: one.invoked)
     for one, span in zip(ordered, spans(ordered), strict=True):
@@ -70,13 +69,13 @@ def _table(operations: Sequence[Operation]) -> list[str]:
 
 
 def ended(operation: Operation) -> str:
-    """An operation by its end: `c3's add (operation 12, ok at 4.2 s)`."""
+    """Describe an operation with its completion, such as `c3's add (operation 12, ok at 4.2 s)`."""
     how = "outcome unknown" if operation.outcome is INFO else operation.outcome.value
     return f"{operation.who}'s {operation.function} (operation {operation.id}, {how}{_at(operation, operation.completed_at)})"
 
 
 def began(operation: Operation) -> str:
-    """An operation by its beginning: `c1's read (operation 40, begun at 9 s)`."""
+    """Describe an operation with its invocation, such as `c1's read (operation 40, begun at 9 s)`."""
     when = _at(operation, operation.invoked_at)
     return f"{operation.who}'s {operation.function} (operation {operation.id}{', begun' + when if when else ''})"
 
@@ -84,15 +83,15 @@ def began(operation: Operation) -> str:
 def _at(operation: Operation, time: float | None) -> str:
     if time is None or not timed([operation]):
         return ""
-    return f" at {moments((operation.invoked_at, operation.completed_at or 0.0), (time, time))[1][0]}"  # as finely as its `spans`
+    return f" at {moments((operation.invoked_at, operation.completed_at or 0.0), (time, time))[1][0]}"  # same precision as `spans`
 
 
 def counted(number: int, thing: str) -> str:
-    """`1 read`, `3 reads`."""
+    """Return a count with its noun, such as `1 read` or `3 reads`."""
     return f"{number} {thing}{'' if number == 1 else 's'}"
 
 
 def listed(parts: Iterable[str]) -> str:
-    """`a`, `a and b`, `a, b and c`."""
+    """Join phrases as `a`, `a and b` or `a, b and c`."""
     *most, last = parts
     return f"{', '.join(most)} and {last}" if most else last

@@ -1,4 +1,4 @@
-"""Many objects in one history, as Jepsen's `independent` records them: each key's operations are judged by themselves."""
+"""Check each key of a history separately, like Jepsen's `independent`."""
 
 from __future__ import annotations
 
@@ -20,44 +20,47 @@ __all__ = ["ByKey"]
 
 @dataclass(frozen=True)
 class ByKey:
-    """What a workload, or a level of isolation, promises, of every key by itself: `ByKey(SetFull())`.
+    """Apply a workload checker, isolation level or session guarantee to each key separately: `ByKey(SetFull())`.
 
-    Arguments are pairs of key and argument, results too: `add((key, x))`, `read((key, None)) -> (key, (x, ...))`.
+    Arguments and results are (key, value) pairs, as in `add((key, x))` and `read((key, None)) -> (key, (x, ...))`.  The verdict and
+    evidence come from the first `invalid` key, or else from the first `unknown` key.  Cost: the sum over all keys.
 
-    The verdict is that of the first key that is `invalid`, else of the first that is `unknown`, and so is the evidence.  Cost: that of
-    all keys together.
+    Args:
+        each: The property to check for every key.
     """
 
     each: Workload | Isolation | SessionGuarantee
 
     @property
     def functions(self) -> frozenset[str] | None:
-        """Those of what is promised."""
+        """The function names that the wrapped property checks, or None for all."""
         return self.each.functions
 
     @property
     def name(self) -> str:
-        """For example `SetFull by key`."""
+        """The name shown in verdicts, such as `SetFull by key`."""
         return f"{self.each.name} by key"
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has doubled."""
+        """Return a new monitor that checks the history each time its length doubles."""
         lasting = self.each.lasting if isinstance(self.each, Workload) else frozenset()
         return Collecting(self, growth=2, for_good=lambda verdict: verdict.evidence is not None and verdict.evidence.kind in lasting)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check each key's operations and return the overall verdict.
 
         Raises:
-            SpecificationError: one of them is not of the shape that the workload has, or has no key.
+            SpecificationError: An operation has no key, or the wrapped property rejects it.
         """
         return self.decided(operations)[0]
 
     def decided(self, operations: Iterable[Operation]) -> tuple[Verdict, Sequence[Part]]:
-        """The verdict, and what became of each key, with its operations without it; that which the verdict is about first.
+        """Return the overall verdict and a `Part` for each key, with the key that decided the verdict first.
+
+        Each part holds the key's status and its operations, without the key.
 
         Raises:
-            SpecificationError: as `judge`.
+            SpecificationError: An operation has no key, or the wrapped property rejects it.
         """
         functions = self.functions
         by_key = operations_by_key(self.name, [one for one in operations if functions is None or one.function in functions])
@@ -67,15 +70,15 @@ class ByKey:
             keys = [key for key, verdict in verdicts.items() if verdict.status is status]
             if keys:
                 parts.sort(key=lambda part: part.name != keys[0])
-                return self._told(keys, len(verdicts), verdicts[keys[0]]), parts
+                return self._summarize(keys, len(verdicts), verdicts[keys[0]]), parts
         if not verdicts:
             return Verdict(self.name, Status.VALID, "there are no operations to judge"), ()
         key, first = next(iter(verdicts.items()))
         reason = f"each of {counted(len(verdicts), 'key')} by itself; key {render(key)}: {first.reason}"
         return Verdict(self.name, Status.VALID, reason), parts
 
-    def _told(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
-        """What is wrong with the first of these keys, and how many others there are."""
+    def _summarize(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
+        """Return the first key's verdict, extended with the number of other `keys` that have the same status."""
         others = f" (and so are {len(keys) - 1} more of {count} keys)" if len(keys) > 1 else ""
         reason = f"key {render(keys[0])} is {verdict.status.value}: {verdict.reason}{others}"
         told = verdict.evidence

@@ -1,22 +1,20 @@
-"""Leases: locks that end by themselves, and the fencing tokens that make that safe.
+"""Check leases (locks that expire) and their fencing tokens.
 
-That a lease ends after a while is a statement about clocks, so unlike a mutex it is no sequential specification: it is judged by
-times, in (virtual) seconds, as well as by the order of events.  What is claimed is what nobody can explain away:
+Expiry depends on clocks, so a lease has no sequential specification.  The checker uses timestamps as well as event order, and reports only
+certain violations:
 
-- A holder **has** its lease from the end of `acquire` (or `renew`) on: until it begins to `release` it, and no longer than until the
-  expiry that it was told, or the duration after the *beginning* of its call, which is when a careful holder starts its watch.
-  Clocks may differ by `bound` seconds, so the last `bound` seconds count for nothing.
-- Two holders must never have the lease at once.
-- Tokens rise from grant to grant: one that was given after another had been given is greater.
-- The resource refuses old tokens: a `write` that began after one with a greater token had ended must not be `ok`; with `strict`, nor one
-  that began after a greater token had been given out.  That is Kleppmann's condition ("How to do distributed locking", 2016), and is
-  what protects the resource however wrong the clocks are.
+- A client *holds* a lease from the completion of `acquire` or `renew` until it invokes `release` or the lease expires.  Expiry is the
+  earlier of the time returned and the invocation time plus the duration.  The last `bound` seconds are ignored to allow for clock skew.
+- Two clients never hold a lease at once.
+- Tokens increase from one grant to the next.
+- The resource rejects stale tokens.  A `write` must not succeed if a write with a greater token completed before it began.  With `strict`,
+  it must not succeed after a greater token was granted.  Fencing protects the resource whatever the clocks do (Kleppmann 2016, "How to do
+  distributed locking").
 
-An `acquire` or `renew` with an unknown outcome gives nobody anything that it knows of; a `write` with one says nothing.  A `release` with
-an unknown outcome may end this lease or any later one of its client, and one at the same time as an `acquire` may end what that
-gave; so such leases are not counted as held.  A failed operation did not happen.
+An `acquire`, `renew` or `write` of unknown outcome proves nothing.  A `release` of unknown outcome may end any later lease of its client,
+and a `release` concurrent with an `acquire` may end that grant.  Such leases do not count as held.  Failed operations are ignored.
 
-`FencedMutex` is the mutex with tokens, where leases do not end by themselves.
+For locks with tokens but no expiry, use `FencedMutex`.
 """
 
 from __future__ import annotations
@@ -46,22 +44,28 @@ EXPIRES = ("expires", "expiry", "deadline")
 DURATION = ("duration", "ttl")
 LEASE = ("lease", "key", "name")
 COMPARED = 4
-"""With how many other holders a new one is compared, if it has company."""
+"""The maximum number of current holders with which a new holder is compared."""
 
 KINDS = ("overlapping-leases", "stale-token", "token-reused", "token-not-rising")
 
 
 @dataclass(frozen=True)
 class Lease(Workload):
-    """A lease has one holder at a time, and old tokens are refused: `acquire(client) -> token`, `renew`, `release`, `write((token, x))`.
+    """A lease has one holder at a time, and stale tokens are rejected: `acquire(client) -> token`, `renew`, `release`, `write((token, x))`.
 
-    The argument of the first three is the client, or a map with `client`, `lease` (if there are several) and `duration`; nothing: the
-    process.  Their result is a token, (token, expires), or a map with `token`, `expires` (in the seconds of the history) and `duration`.
-    A write's argument is a token, (token, ...) or a map with `token` and `lease`.  `duration` is that of leases that name none.
+    The argument of `acquire`, `renew` and `release` is the client, or a map with `client`, `lease` and `duration`.  The client defaults to
+    the process.  The result is a token, a pair (token, expires), or a map with `token`, `expires` and `duration`.  The argument of `write`
+    is a token, a tuple that starts with one, or a map with `token` and `lease`.  Times are in seconds on the history's clock.
 
-    Formula: see the module, which says when a lease is held.  Cost: O(n log n).
+    Evidence kinds: `overlapping-leases`, `stale-token`, `token-reused`, `token-not-rising`.  Cost: O(n log n).
 
-    The evidence's kind is `overlapping-leases`, `stale-token`, `token-reused` (two holders got the same) or `token-not-rising`.
+    Args:
+        duration: The duration in seconds of leases whose operations give none.
+        bound: The maximum clock skew in seconds.  This much of the end of each lease is ignored.
+        strict: Also reject a write that began after a greater token was granted.
+
+    Raises:
+        SpecificationError: `duration` is not positive, or `bound` is negative.
     """
 
     duration: float | None = None
@@ -72,23 +76,18 @@ class Lease(Workload):
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS)
 
     def __post_init__(self) -> None:
-        """Refuses spans of time that are none.
-
-        Raises:
-            SpecificationError: a duration or bound is below nothing.
-        """
         if (self.duration is not None and not self.duration > 0) or not self.bound >= 0:
             raise SpecificationError("Lease: a duration is more than 0 seconds, and a bound on clocks at least 0")
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has doubled."""
+        """Return a new monitor that checks the history each time its length doubles."""
         return Collecting(self, growth=2, for_good=self._for_good, whole=True)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations; those of other functions may tell which processes are one client.
+        """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.
 
         Raises:
-            SpecificationError: one of them is not of the shape that leases have.
+            SpecificationError: A lease operation is malformed.
         """
         given = sorted(operations, key=attrgetter("invoked"))
         chosen = [one for one in given if one.function in self.functions]
@@ -165,7 +164,7 @@ class Lease(Workload):
     def _number(self, one: Operation, value: Value) -> float | None:
         if value is None or type(value) is int:
             return value
-        if isinstance(value, str) and value.isdecimal():  # as JSON has numbers that a double cannot hold
+        if isinstance(value, str) and value.isdecimal():  # JSON often encodes large integers as strings
             return int(value)
         if isinstance(value, bool | str):
             return None
@@ -174,7 +173,7 @@ class Lease(Workload):
         return value
 
     def _until(self, one: Operation, call: _Call) -> float | None:
-        """Until when the holder surely has the lease, if it does not release it; None if nobody says."""
+        """Return the time until which the lease is certainly held unless released, or None if no expiry is known."""
         duration = self.duration if call.duration is None else call.duration
         ends = [one.invoked_at + duration] if duration is not None else []
         ends += [call.expires] if call.expires is not None else []
@@ -190,7 +189,7 @@ class _Call(NamedTuple):
 
 
 class _Token(NamedTuple):
-    """The greatest token so far, and the operation that had it."""
+    """The greatest token so far, with its operation and client."""
 
     token: float
     operation: Operation
@@ -199,7 +198,7 @@ class _Token(NamedTuple):
 
 @dataclass
 class _Lease:
-    """One lease, as the events so far tell of it."""
+    """The state of one lease while the history is replayed."""
 
     given: _Token | None = None
     written: _Token | None = None
@@ -210,12 +209,12 @@ class _Lease:
     _released: dict[Value, Operation] = field(default_factory=dict)
 
     def begin_release(self, client: Value) -> None:
-        """The holder, or somebody in its name, began to give the lease back.  What has no known outcome goes on for ever."""
+        """Handle the invocation of a release.  A release of unknown outcome stays in progress forever."""
         self._holders.pop(client, None)
         self._releasing[client] = self._releasing.get(client, 0) + 1
 
     def begin_grant(self, client: Value, until: float | None) -> None:
-        """Who asks again may have been given less: it surely has the lease no longer than the new grant says, if that is known."""
+        """Handle the invocation of an acquire or renew.  The new grant may be shorter, so cap the current hold at `until`."""
         if client in self._holders:
             end, one = self._holders[client]
             if until is None:
@@ -225,19 +224,19 @@ class _Lease:
                 heappush(self._ends, (until, one.id, client))
 
     def end_release(self, one: Operation, client: Value) -> None:
-        """The lease was given back."""
+        """Handle the successful completion of a release."""
         self._releasing[client] -= 1
         self._released[client] = one
 
     def give(self, one: Operation, call: _Call, before: _Token | None, until: float | None, findings: Findings) -> None:
-        """The lease was given, or kept, when `before` was the greatest token that had been given before the call."""
+        """Handle a successful acquire or renew.  `before` is the greatest token granted before its invocation."""
         if call.token is not None:
             self._compare(one, call, call.token, before, findings)
         now = one.completed_at
-        # What is released at the same time may be this very grant.
+        # A concurrent release may have ended this grant.
         released = self._released.get(call.client)
-        doubtful = self._releasing.get(call.client, 0) > 0 or (released is not None and (released.completed or 0) > one.invoked)
-        if until is None or now is None or until <= now or doubtful:
+        maybe_released = self._releasing.get(call.client, 0) > 0 or (released is not None and (released.completed or 0) > one.invoked)
+        if until is None or now is None or until <= now or maybe_released:
             return
         while self._ends and self._ends[0][0] <= now:
             end, _order, client = heappop(self._ends)
@@ -245,7 +244,7 @@ class _Lease:
                 del self._holders[client]
         for client, (end, other) in islice(self._holders.items(), COMPARED):
             if client != call.client and end > now:
-                findings.note("overlapping-leases", partial(_overlap, other, client, end, one, call.client), other, one)
+                findings.note("overlapping-leases", partial(_describe_overlap, other, client, end, one, call.client), other, one)
         self._holders[call.client] = until, one
         heappush(self._ends, (until, one.id, call.client))
 
@@ -254,21 +253,21 @@ class _Lease:
         if owner != call.client:
             told = partial("token {} was given to {} by {} and to {} by {}".format, token, owner, ended(first), call.client, ended(one))
             findings.note("token-reused", told, first, one)
-        elif before is not None and (token < before.token or (token == before.token and not self._keeps(one, call, before))):
+        elif before is not None and (token < before.token or (token == before.token and not self._may_keep_token(one, call, before))):
             told = partial("{} got token {}, and {} had got {} before".format, ended(one), token, ended(before.operation), before.token)
             findings.note("token-not-rising", told, before.operation, one)
         if self.given is None or token > self.given.token:
             self.given = _Token(token, one, call.client)
 
-    def _keeps(self, one: Operation, call: _Call, before: _Token) -> bool:
-        """True if a client with the greatest token may ask for the lease again and keep it: not once it has given that back."""
+    def _may_keep_token(self, one: Operation, call: _Call, before: _Token) -> bool:
+        """Return True if the client may get the token `before` again: it owns the token and has not certainly released it."""
         released = self._released.get(call.client)
         if before.client != call.client or released is None:
             return before.client == call.client
         return released.invoked < (before.operation.completed or 0) or (released.completed or 0) > one.invoked
 
     def write(self, one: Operation, call: _Call, before: Sequence[_Token | None], findings: Findings) -> None:
-        """A write was accepted, when `before` were the greatest tokens known before it began."""
+        """Handle a successful write.  `before` holds the greatest tokens known at its invocation."""
         if call.token is None:
             return
         newer = next((seen for seen in before if seen is not None and seen.token > call.token), None)
@@ -281,9 +280,9 @@ class _Lease:
 
 
 def _first(fields: Mapping[Value, Value], names: Sequence[str]) -> Value:
-    """What stands under the first of these names that is there."""
+    """Return the value of the first of `names` that is in `fields`, or None."""
     return next((fields[name] for name in names if name in fields), None) if fields else None
 
 
-def _overlap(other: Operation, client: Value, end: float, one: Operation, holder: Value) -> str:
+def _describe_overlap(other: Operation, client: Value, end: float, one: Operation, holder: Value) -> str:
     return f"{ended(one)} gave the lease to {holder}, while {client} has it from {ended(other)} at least until {moment(end)}"

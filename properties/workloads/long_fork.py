@@ -1,13 +1,13 @@
-"""Long forks: two reads that see two writes in opposite orders (Jepsen's `long-fork`).
+"""Jepsen's `long-fork` workload: two reads must not see two writes in opposite orders.
 
-Each key is written once.  A read of several keys shows which of them were written by then; if one read shows x and not y, and another
-y and not x, there is no order of the two writes that both agree with.  Parallel snapshot isolation allows that, snapshot isolation
-does not.
+Each key is written once.  If one read sees x but not y, and another sees y but not x, no order of the writes satisfies both.  Parallel
+snapshot isolation allows this, and snapshot isolation forbids it.
 
-Reads of one group of keys are free of forks if the sets of keys that they show are a chain, each inside the next larger one; so it is
-enough to compare neighbours, after sorting by size, where Jepsen compares all pairs.  Reads that show all of their keys, or none, fit
-into any chain and are not kept at all.  In a chain each key has a rank, the place of the first read that shows it.  Two groups that share
-keys are free of forks if no two of those keys have opposite ranks in them.
+Reads of one group of keys have no fork if their sets of visible keys form a chain under inclusion.  It is therefore enough to sort by size
+and compare neighbours, whereas Jepsen compares all pairs.  Reads that see all or none of their keys fit any chain and are dropped.
+
+A key's *rank* is the position of the first read in the chain that sees it.  Two overlapping groups have no fork if they rank no two shared
+keys in opposite orders.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from .workload import Workload
 __all__ = ["LongFork"]
 
 COMPARED = 200_000
-"""How many keys of two overlapping groups are compared at most; where all reads are of the same groups, none are."""
+"""The maximum number of key comparisons between overlapping groups.  Disjoint groups need none."""
 
 NEVER = 1 << 62
 
@@ -38,12 +38,11 @@ NEVER = 1 << 62
 class LongFork(Workload):
     """No two reads see two writes in opposite orders: `txn((("w", k, v),))` and `txn((("r", k1, None), ("r", k2, None)))`.
 
-    Formula: there are no reads R and S and keys x and y such that R shows a value of x and none of y, and S one of y and none of x; a
-    read shows no value that nobody had begun to write by then, or whose write failed.  Where a key is written twice the former is as
-    wrong, but if there is none the verdict is `unknown`, as nobody can tell from a read which write came first.  Cost: O(n log n) and
-    what was read; overlapping groups are compared in pairs, up to a limit beyond which the verdict is `unknown`.
+    A read must also not show a value whose write failed or had not begun.  If no violation is found, the verdict is still `unknown` if a
+    key was written twice or too many groups of keys overlap.
 
-    The evidence's kind is `long-fork`, `unexpected` or `aborted-read`.
+    Evidence kinds: `long-fork`, `unexpected`, `aborted-read`.  Cost: O(n log n) plus the size of the reads.  Overlapping groups of keys are
+    compared in pairs, up to a limit.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
@@ -61,12 +60,12 @@ class LongFork(Workload):
         for one in operations:
             if one.outcome is OK and _is_read(one.result) and _is_read(one.argument):
                 reads += 1
-                self._take(one, groups, values, early)
+                self._add_read(one, groups, values, early)
                 continue
             written = self._write(one)
             if written is None:
                 if one.outcome is OK:
-                    raise self._misread(one)
+                    raise self._malformed_read(one)
             elif one.outcome is FAIL:
                 failed.setdefault(written, one)
             else:
@@ -79,7 +78,7 @@ class LongFork(Workload):
             write = writes.get(key)
             if key in again and values[key] != value:
                 write = again[key].get(value, write)
-            self._written(read, key, value, write, failed, findings)
+            self._check_written(read, key, value, write, failed, findings)
         enough = _compare(groups, findings)
         if findings:
             return findings.verdict()
@@ -92,34 +91,34 @@ class LongFork(Workload):
             return self._unknown("nothing was ever read")
         return self._valid(f"{counted(reads, 'read')} that agree on an order of the writes")
 
-    def _take(
+    def _add_read(
         self, read: Operation, groups: dict[Keys, States], values: dict[Value, Value], early: list[tuple[Operation, Value, Value]]
     ) -> None:
-        """Take what a read shows; `early` gets what it shows of writes that had not begun before it."""
+        """Add a read to its group.  Append to `early` each value that it shows before the matching write was seen."""
         told: Any = read.result
         shown, bit = 0, 1
         try:
             for function, key, value in told:
                 if function != "r":
-                    raise self._misread(read)
+                    raise self._malformed_read(read)
                 if value is not None:
                     shown |= bit
                     if values.get(key) != value:
                         early.append((read, key, value))
                 bit <<= 1
         except (TypeError, ValueError):
-            raise self._misread(read) from None
+            raise self._malformed_read(read) from None
         if 0 < shown < bit - 1:
             groups.setdefault(tuple([part[1] for part in told]), {}).setdefault(shown, read)
 
-    def _misread(self, read: Operation) -> SpecificationError:
+    def _malformed_read(self, read: Operation) -> SpecificationError:
         return malformed(self.name, read, "a read returns its micro-operations with what they read")
 
     def _write(self, operation: Operation) -> tuple[Value, Value] | None:
-        """The key and value of a write; None if it is a read.
+        """Return the key and value of a write, or None for a read.
 
         Raises:
-            SpecificationError: it is neither.
+            SpecificationError: The transaction is neither.
         """
         asked = operation.argument
         if isinstance(asked, tuple) and asked:
@@ -133,7 +132,7 @@ class LongFork(Workload):
         raise malformed(self.name, operation, "a transaction is either one write, (w, key, value), or reads only, (r, key, nil)")
 
     @staticmethod
-    def _written(
+    def _check_written(
         read: Operation,
         key: Value,
         value: Value,
@@ -141,7 +140,7 @@ class LongFork(Workload):
         failed: dict[tuple[Value, Value], Operation],
         findings: Findings,
     ) -> None:
-        """Note a value that this read cannot have seen."""
+        """Record a violation unless `write` wrote this value and began before the read completed."""
         asked = () if write is None or write.invoked > (read.completed or 0) else write.argument
         if asked and isinstance(asked, tuple) and asked[0][2] == value:
             return
@@ -153,17 +152,16 @@ class LongFork(Workload):
 
 
 Keys: TypeAlias = tuple[Value, ...]
-"""The keys of a read in the order in which it names them."""
+"""The keys of a read, in the order in which it reads them."""
 
 States: TypeAlias = dict[int, Operation]
-"""What reads of the same keys show, a bit for each, and the first read that shows just that."""
+"""Maps a bit set of visible keys to the first read that saw exactly those keys."""
 
 
 class _Group:
-    """Reads of the same keys.
+    """The reads of one set of keys.
 
-    `reads` has one of each that shows something else, in order of how many keys it shows, and `first` the number of the first of those that
-    shows a key.
+    `reads` holds one read per distinct result, sorted by the number of visible keys.  `first` maps each key to its rank.
     """
 
     def __init__(self, keys: Keys, states: States) -> None:
@@ -173,40 +171,40 @@ class _Group:
         self.first: dict[Value, int] = {}
 
     def rank(self, findings: Findings) -> None:
-        """Note forks among the reads, and give each key its rank."""
+        """Rank the keys, and record forks between the group's reads."""
         for number, shown in enumerate(self._shown):
-            for key in self._named(shown):
+            for key in self._keys_in(shown):
                 self.first.setdefault(key, number)
         for (small, one), (large, other) in pairwise(zip(self._shown, self.reads, strict=True)):
             if alone := small & ~large:
-                findings.note("long-fork", partial(_forked, one, other, self._named(alone), self._named(large & ~small)), one, other)
+                findings.note("long-fork", partial(_describe_fork, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other)
 
-    def _named(self, shown: int) -> list[Value]:
+    def _keys_in(self, shown: int) -> list[Value]:
         return [key for place, key in enumerate(self.keys) if shown >> place & 1]
 
 
 def _compare(groups: dict[Keys, States], findings: Findings) -> bool:
-    """Note all forks; False if there are too many groups to look for those between groups."""
-    if _apart(groups):
+    """Record all forks.  Return False if too many groups overlap to compare them all."""
+    if _are_disjoint(groups):
         for keys, states in groups.items():
             if len(states) > 1:
                 _Group(keys, states).rank(findings)
         return True
-    groups = _merged(groups)
+    groups = _merge_groups(groups)
     several = [_Group(keys, states) for keys, states in groups.items() if len(keys) > 1]
     for group in several:
         group.rank(findings)
-    return bool(findings) or _apart(groups) or _compare_pairs(several, findings)
+    return bool(findings) or _are_disjoint(groups) or _compare_pairs(several, findings)
 
 
-def _apart(groups: dict[Keys, States]) -> bool:
-    """True if no two groups share a key."""
+def _are_disjoint(groups: dict[Keys, States]) -> bool:
+    """Return True if no two groups share a key."""
     several = [keys for keys in groups if len(keys) > 1]
     return len({key for keys in several for key in keys}) == sum(map(len, several))
 
 
-def _merged(groups: dict[Keys, States]) -> dict[Keys, States]:
-    """The same where the order in which a read names its keys does not matter, nor how often it names them."""
+def _merge_groups(groups: dict[Keys, States]) -> dict[Keys, States]:
+    """Merge groups that read the same set of keys in a different order or with repeats."""
     found: dict[Keys, States] = {}
     orders: dict[frozenset[Value], Keys] = {}
     for keys, states in groups.items():
@@ -220,7 +218,7 @@ def _merged(groups: dict[Keys, States]) -> dict[Keys, States]:
 
 
 def _compare_pairs(groups: Sequence[_Group], findings: Findings) -> bool:
-    """Note forks between groups that share keys; False if there are too many."""
+    """Record forks between groups that share keys.  Return False if the comparison limit is exceeded."""
     having: dict[Value, list[int]] = {}
     for number, group in enumerate(groups):
         for key in group.keys:
@@ -237,21 +235,21 @@ def _compare_pairs(groups: Sequence[_Group], findings: Findings) -> bool:
                 return False
         for other in sorted(other for other, keys_shared in shared.items() if keys_shared > 1):
             compared += len(group.keys)
-            _between(group, groups[other], {*group.keys} & {*groups[other].keys}, findings)
+            _compare_groups(group, groups[other], {*group.keys} & {*groups[other].keys}, findings)
     return True
 
 
-def _between(one: _Group, other: _Group, keys: AbstractSet[Value], findings: Findings) -> None:
-    """Note a fork between two groups that share these keys: two keys with opposite ranks."""
+def _compare_groups(one: _Group, other: _Group, keys: AbstractSet[Value], findings: Findings) -> None:
+    """Record a fork if the two groups rank two of their shared `keys` in opposite orders."""
     late = len(one.reads), len(other.reads)
     ranked = sorted((one.first.get(key, late[0]), other.first.get(key, late[1]), repr(key), key) for key in keys)
     highest: tuple[int, int, str, Value] | None = None
     for _rank, equal in groupby(ranked, key=lambda item: item[0]):
         alike = [*equal]
         if highest is not None and alike[0][1] < highest[1]:
-            # The first group shows the one key and not the other, the second group the other way round.
+            # One group sees the first key without the second, and the other group sees the reverse.
             first, second = one.reads[highest[0]], other.reads[alike[0][1]]
-            findings.note("long-fork", partial(_forked, first, second, [highest[3]], [alike[0][3]]), first, second)
+            findings.note("long-fork", partial(_describe_fork, first, second, [highest[3]], [alike[0][3]]), first, second)
             return
         if highest is None or alike[-1][1] > highest[1]:
             highest = alike[-1]
@@ -261,6 +259,6 @@ def _is_read(told: Any) -> bool:
     return told.__class__ is tuple and bool(told) and told[0].__class__ is tuple and bool(told[0]) and told[0][0] == "r"
 
 
-def _forked(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
+def _describe_fork(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
     x, y = (min(map(render, keys)) for keys in (first, second))
     return f"{ended(one)} shows {x} and not {y}, and {ended(other)} shows {y} and not {x}"

@@ -1,9 +1,9 @@
-"""What is told of an element that was there and is gone: who added it, who saw it last, and the first read that misses it.
+"""Explain a lost element: its add, the last read that saw it, and the first read that missed it.
 
-That read is where to look for the cause.  The last one, which decides that the element never came back, may be minutes later.  All
-are in the order in which they began, as whoever begins later must see what was known before.
+The first miss is the best place to look for the cause.  The final read, which confirms the loss, may come minutes later.  Reads are
+numbered in invocation order.
 
-Cost: that of looking for one element in the reads, for the few losses that are put into words.
+Cost: one scan of the reads for each of the few losses that are described.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ __all__ = ["Loss", "first_without", "note_lost"]
 
 @dataclass(frozen=True)
 class Loss:
-    """What became of an element: `seen` are the numbers of the reads that show it, `gone` is that of the first that misses it."""
+    """The history of a missing element.  `seen` indexes the reads that contain it, and `gone` is the first read that misses it."""
 
     element: Value
     add: Operation | None
@@ -30,25 +30,25 @@ class Loss:
     gone: int
 
     def lost(self) -> str:
-        """It never came back."""
+        """Describe an element that never reappeared."""
         later = len(self.reads) - self.gone - 1
         return self._until_gone() + (f" and from the {counted(later, 'read')} after it" if later else "")
 
     def stale(self) -> str:
-        """It was seen again."""
+        """Describe an element that was missing from one read but present in a later one."""
         if not bisect_left(self.seen, self.gone):
-            gone, later = began(self.reads[self.gone]), began(self.reads[self._again()])
+            gone, later = began(self.reads[self.gone]), began(self.reads[self._reappearance()])
             return f"element {render(self.element)} {self._known()}, but is missing from {gone}, and first seen by {later}"
-        return f"{self._until_gone()}, and seen again by {began(self.reads[self._again()])}"
+        return f"{self._until_gone()}, and seen again by {began(self.reads[self._reappearance()])}"
 
     def operations(self) -> list[Operation]:
-        """Those that show it: the add, what made the element known, the last read before it was gone and the first one after."""
+        """Return the operations that show the loss: the add, the reads that saw the element around the gap, and the first miss."""
         add, gone = self.add, self.reads[self.gone]
         before = self.seen[: bisect_left(self.seen, self.gone)]
         shown = [self.reads[before[-1]]] if before else []
         if add is None or (add.completed or NEVER) > gone.invoked:
             shown.append(min((self.reads[number] for number in before), key=lambda one: one.completed or NEVER))
-        again = self._again()
+        again = self._reappearance()
         after = [self.reads[again]] if again >= 0 else []
         return [*([add] if add is not None else []), *shown, *after, gone]
 
@@ -60,14 +60,14 @@ class Loss:
         shown = f"seen by {counted(times, 'read')}, last {began(self.reads[self.seen[times - 1]])}" if times else "seen by no read"
         return f"element {render(self.element)} {self._known()}, {shown}, and missing from {began(self.reads[self.gone])}"
 
-    def _again(self) -> int:
-        """The first read after it was gone that shows it, -1 if none does."""
+    def _reappearance(self) -> int:
+        """Return the index of the first read after `gone` that contains the element, or -1."""
         place = bisect_left(self.seen, self.gone)
         return self.seen[place] if place < len(self.seen) else -1
 
 
 def first_without(seen: Sequence[int], first: int) -> int:
-    """The first read from this one on that is not among those seen."""
+    """Return the first read index at or after `first` that is not in `seen`."""
     for number in seen[bisect_left(seen, first) :]:
         if number != first:
             break
@@ -83,7 +83,7 @@ def note_lost(
     shown: Callable[[Operation], Container[Value]],
     findings: Findings,
 ) -> None:
-    """Note an element that the final read misses, though it was added before; `shown` gives the elements of a read."""
+    """Record an acknowledged element that the `final` read misses.  `shown(read)` returns a read's elements."""
     if not findings.wants("lost"):
         findings.note("lost", str)  # only counted
         return

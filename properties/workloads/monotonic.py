@@ -1,10 +1,10 @@
-"""Values that grow with the database's timestamps (the `monotonic` test of Jepsen's CockroachDB suite).
+"""The `monotonic` test of Jepsen's CockroachDB suite: values must increase with the database's timestamps.
 
-Each add inserts a row with a value greater than all before, and with the timestamp of its transaction.  If the database's timestamps
-are an order of its transactions, then rows in the order of their timestamps have rising values, in every read.
+Each add inserts a row with its transaction's timestamp and a value greater than all earlier ones.  If timestamps order the transactions,
+every read shows increasing values in timestamp order.
 
-Rows of equal timestamps are in no order, so they are never at fault.  Timestamps may be numbers or texts of digits, since some
-databases have more digits than a float.
+Rows with equal timestamps are unordered and never violate this.  Timestamps may be numeric strings, because some have more digits than a
+float holds.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ __all__ = ["Monotonic"]
 
 
 EXACT = Context(prec=1000)
-"""For decimals that readers took for ratios: no number that they take has more digits."""
+"""A context for converting fractions back to decimals.  Its precision covers every number that the history readers accept."""
 
 TIMESTAMP = ("sts", "timestamp", "ts")
 
@@ -43,17 +43,22 @@ class _Row(NamedTuple):
 
 @dataclass(frozen=True)
 class Monotonic(Workload):
-    """In the order of timestamps values never go backwards: `add(...) -> row`, `read() -> (row, ...)`.
+    """Values increase in timestamp order: `add(...) -> row`, `read() -> (row, ...)`.
 
-    A row is a map with `val` and `sts` (or `value` and `timestamp`), a pair of value and timestamp, or a value alone, whose place in the
-    read is its timestamp.  With `by` rows are only compared with those that have the same value in that field, such as `proc`.
+    A row is a map with `val` and `sts` (or `value` and `timestamp`), a pair (value, timestamp), or a bare value whose position is its
+    timestamp.  The checker requires that:
 
-    Formula: in every read, rows with a greater timestamp have a greater value, and no value occurs twice; the read that ended last has
-    every row that an add returned before it began, or was given if it returned none; no read has a row whose add failed, as far as its
-    argument is a row.  A number is one where reads show values alone, and no add returned another.  Without a read the verdict is
-    `unknown`.  Cost: O(n log n) in what was read.
+    - In every read, a greater timestamp has a greater value, and no value repeats.
+    - The last read to complete contains every row that was acknowledged before it began.
+    - No read contains a row whose add failed.
 
-    The evidence's kind is `nonmonotonic`, `duplicate`, `lost` or `aborted-read`.
+    An add's row is its result, or else its argument.  A bare number as argument counts as a row only if reads return bare values and no add
+    returned a different number.  Without a read the verdict is `unknown`.
+
+    Evidence kinds: `nonmonotonic`, `duplicate`, `lost`, `aborted-read`.  Cost: O(n log n) in the rows read.
+
+    Args:
+        by: Compare only rows that have the same value in this field, such as "proc".
     """
 
     by: str | None = None
@@ -67,25 +72,25 @@ class Monotonic(Workload):
         if not reads:
             return self._unknown("nothing was ever read")
         adds = [one for one in operations if one.function == "add"]
-        alone = self._alone(adds, reads)
-        failed = _failed(adds, alone)
+        bare = self._has_bare_values(adds, reads)
+        failed = _index_failed_adds(adds, bare)
         final = max(reads, key=lambda one: one.completed or 0)
         there: set[int] = set()
         for read in reads:
             stamps, values, groups = self._columns(read, collection(self.name, read))
-            if groups or not _rises(stamps, values):
+            if groups or not _is_increasing(stamps, values):
                 rows = zip(stamps, values, groups or repeat(None, len(stamps)), strict=True)
-                self._ordered(read, [_Row(*row) for row in rows], findings)
+                self._check_order(read, [_Row(*row) for row in rows], findings)
             if read is final:
                 there.update(values)
             for shown in values if failed else ():
                 add, other = failed.get(shown, (None, 0))
                 if add is not None and (read.completed or 0) < other:
-                    findings.note("aborted-read", partial(_aborted, read, shown, add), add, read)
+                    findings.note("aborted-read", partial(_describe_aborted, read, shown, add), add, read)
         added = 0
         for one in adds:
             if one.completed is not None and one.ok and one.completed < final.invoked:
-                value = _added(one, alone)
+                value = _added_value(one, bare)
                 added += value is not None
                 if value is not None and value not in there:
                     note_lost(value, one, reads, final, self._values, findings)
@@ -93,11 +98,11 @@ class Monotonic(Workload):
             return findings.verdict()
         return self._valid(f"{counted(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows")
 
-    def _alone(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
-        """True if a number that an add is given is the value of its row, and not, say, a count of the adds."""
+    def _has_bare_values(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
+        """Return True if a bare number passed to `add` is the row's value, and not something else such as a sequence number."""
         for one in adds:
             given = whole(one.argument)
-            if given is not None and one.ok and _told(one.result) not in (None, given):
+            if given is not None and one.ok and _any_value(one.result) not in (None, given):
                 return False
         return all(whole(row) is not None for read in reads for row in collection(self.name, read)[:1])
 
@@ -105,13 +110,13 @@ class Monotonic(Workload):
         return self._columns(read, collection(self.name, read))[1]
 
     def _columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
-        """Timestamps and values of the rows, and with `by` their groups."""
+        """Return the rows' timestamps, values and, if `by` is set, groups."""
         stamps: list[int | Decimal] = []
         values: list[int] = []
         groups: list[Value] = []
         for place, row in enumerate(rows):
             if self.by is None and isinstance(row, tuple) and len(row) == 2:
-                # Most rows are maps of whole numbers.
+                # Fast path for the common row, a map of two integers.
                 first, second = row
                 if isinstance(first, tuple) and isinstance(second, tuple) and len(first) == len(second) == 2:
                     (name, stamp), (other, value) = first, second
@@ -142,69 +147,69 @@ class Monotonic(Workload):
         return _Row(stamp, value, group)
 
     @staticmethod
-    def _ordered(read: Operation, rows: Iterable[_Row], findings: Findings) -> None:
+    def _check_order(read: Operation, rows: Iterable[_Row], findings: Findings) -> None:
         groups: dict[Value, list[_Row]] = {}
         values: dict[int, _Row] = {}
         for row in rows:
             groups.setdefault(row.group, []).append(row)
             other = values.setdefault(row.value, row)
             if other is not row:
-                findings.note("duplicate", partial(_twice, read, other, row), read)
+                findings.note("duplicate", partial(_describe_duplicate, read, other, row), read)
         for group in groups.values():
             group.sort(key=lambda row: row[:2])
-            # Among equal timestamps values are sorted, so that only the greatest before a later timestamp matters.
+            # Values with equal timestamps are sorted, so comparing neighbours is enough.
             for earlier, later in pairwise(group):
                 if later.value < earlier.value:
-                    findings.note("nonmonotonic", partial(_backwards, read, earlier, later), read)
+                    findings.note("nonmonotonic", partial(_describe_decrease, read, earlier, later), read)
 
 
-def _failed(adds: Sequence[Operation], alone: bool) -> dict[int, tuple[Operation, int]]:
-    """The adds that failed by their values, with the event at which another began that may have added the same."""
+def _index_failed_adds(adds: Sequence[Operation], bare: bool) -> dict[int, tuple[Operation, int]]:
+    """Map each failed add's value to the add, and to the first invocation of another add that may have inserted that value."""
     failed = [one for one in adds if one.outcome is FAIL]
     if not failed:
         return {}
     others: dict[int | None, int] = {}
     for one in adds:
         if one.outcome is not FAIL:
-            value, given = _added(one, alone), _given(one, alone)
+            value, given = _added_value(one, bare), _argument_value(one, bare)
             others.setdefault(value, one.invoked)
             others.setdefault(value if given is None else given, one.invoked)
     anything = others.get(None, NEVER)
-    named = ((_given(one, alone), one) for one in failed)
+    named = ((_argument_value(one, bare), one) for one in failed)
     return {value: (one, min(anything, others.get(value, NEVER))) for value, one in named if value is not None}
 
 
-def _added(add: Operation, alone: bool) -> int | None:
-    """The value of the row that an add which did not fail adds; None if nothing says so for sure."""
-    if add.ok and (told := _named(add.result)) is not None:
-        return told
-    if (given := _given(add, alone)) is not None or not add.ok:
+def _added_value(add: Operation, bare: bool) -> int | None:
+    """Return the value inserted by an add that did not fail, or None if it is uncertain."""
+    if add.ok and (returned := _row_value(add.result)) is not None:
+        return returned
+    if (given := _argument_value(add, bare)) is not None or not add.ok:
         return given
-    # A number that comes back for another may be a timestamp, or how many rows there are.
-    told = whole(add.result)
-    return told if _told(add.argument) in (None, told) else None
+    # A result that differs from the argument may be a timestamp or a row count.
+    returned = whole(add.result)
+    return returned if _any_value(add.argument) in (None, returned) else None
 
 
-def _given(add: Operation, alone: bool) -> int | None:
-    """The value of the row that an add was given; None if its argument is none, for that may be anything."""
-    return _told(add.argument) if alone else _named(add.argument)
+def _argument_value(add: Operation, bare: bool) -> int | None:
+    """Return the value of the row passed to an add, or None if the argument is not a row."""
+    return _any_value(add.argument) if bare else _row_value(add.argument)
 
 
-def _told(value: Value) -> int | None:
-    """The value of a row, which may stand alone."""
-    return number if (number := whole(value)) is not None else _named(value)
+def _any_value(value: Value) -> int | None:
+    """Return the value of a row or a bare integer, or None."""
+    return number if (number := whole(value)) is not None else _row_value(value)
 
 
-def _named(value: Value) -> int | None:
-    """The value of a row that has a timestamp too; None if this is none."""
+def _row_value(value: Value) -> int | None:
+    """Return the value of a row given as a map or pair, or None for anything else."""
     if (named := whole(field(value, "val", "value"))) is not None:
         return named
     pair = isinstance(value, tuple) and len(value) == 2 and not isinstance(value[0], tuple)
     return whole(value[0]) if pair and isinstance(value, tuple) else None
 
 
-def _rises(stamps: Sequence[int | Decimal], values: Sequence[int]) -> bool:
-    """True if in the order of timestamps each value is greater than the one before."""
+def _is_increasing(stamps: Sequence[int | Decimal], values: Sequence[int]) -> bool:
+    """Return True if the values strictly increase in timestamp order."""
     if not all(map(lt, stamps, islice(stamps, 1, None))):
         values = [value for _stamp, value in sorted(zip(stamps, values, strict=True))]
     return all(map(lt, values, islice(values, 1, None)))
@@ -224,16 +229,16 @@ def _timestamp(value: Value) -> int | Decimal | None:
     return number if number.is_finite() else None
 
 
-def _backwards(read: Operation, earlier: _Row, later: _Row) -> str:
+def _describe_decrease(read: Operation, earlier: _Row, later: _Row) -> str:
     return (
         f"{ended(read)} shows {later.value} with timestamp {later.timestamp}, after {earlier.value} with timestamp {earlier.timestamp}: "
         "the values go backwards"
     )
 
 
-def _twice(read: Operation, one: _Row, other: _Row) -> str:
+def _describe_duplicate(read: Operation, one: _Row, other: _Row) -> str:
     return f"{ended(read)} shows {one.value} twice, with timestamps {one.timestamp} and {other.timestamp}"
 
 
-def _aborted(read: Operation, value: int, add: Operation) -> str:
+def _describe_aborted(read: Operation, value: int, add: Operation) -> str:
     return f"{ended(read)} shows {value}, which {ended(add)} did not add"

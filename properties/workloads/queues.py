@@ -1,12 +1,10 @@
-"""A queue that is drained in the end: what went in must have come out (Jepsen's `total-queue`).
+"""Jepsen's `total-queue` checker: every enqueued element must be dequeued once the queue is drained.
 
-Order is not looked at; `FifoQueue` is for that.  Counting is enough, in the order of events: an element may come out as often as
-enqueues of it had begun by then, not counting those that failed.  Backwards, each acknowledged enqueue must find an element of its own
-that came out after it began.
+Order is not checked.  Use `FifoQueue` for that.  A forward pass counts each element's dequeues against its enqueues that had begun and did
+not fail.  A backward pass matches each acknowledged enqueue with its own dequeue that completed after the enqueue began.
 
-What is exact about unknown outcomes: an enqueue that ended `info` may have happened, so its element may come out, and need not.  A
-dequeue that ended `info` may have taken any one element, so as many elements as there are such dequeues may be missing without
-being lost, and a drain that ended `info` may have taken everything.  Jepsen ignores the former and refuses the latter.
+An `info` enqueue may or may not deliver its element.  An `info` dequeue may have taken any one element, and an `info` drain may have taken
+all of them.  Jepsen ignores such dequeues and rejects such drains.
 """
 
 from __future__ import annotations
@@ -28,14 +26,15 @@ __all__ = ["TotalQueue"]
 
 @dataclass(frozen=True)
 class TotalQueue(Workload):
-    """What goes in must come out: `enqueue(x)`, `dequeue() -> x` (None: empty) and `drain() -> (x, ...)`.
+    """Every acknowledged element is dequeued: `enqueue(x)`, `dequeue() -> x` (None if empty) and `drain() -> (x, ...)`.
 
-    Formula: every dequeued element was enqueued before, by a call that did not fail; every acknowledged enqueue has a dequeue of its own
-    by the end, for it is assumed that the queue is drained.  That it was shows in a dequeue that returned None, or failed with an error
-    that says empty.  With `exactly_once`, nothing comes out more often than it was put in; otherwise that is only counted, as in Jepsen.
-    Cost: linear, after sorting by completion.
+    Every dequeued element must come from an earlier enqueue that did not fail.  The checker assumes that the queue is drained at the end.
+    The verdict is `unknown` if dequeues of unknown outcome could account for the missing elements.
 
-    The evidence's kind is `unexpected` (nobody enqueued it), `aborted-read` (who enqueued it failed), `duplicate` or `lost`.
+    Evidence kinds: `unexpected` (never enqueued), `aborted-read` (the enqueue failed), `duplicate`, `lost`.  Cost: linear after sorting.
+
+    Args:
+        exactly_once: Reject duplicate deliveries.  By default they are only counted, as in Jepsen.
     """
 
     exactly_once: bool = False
@@ -47,27 +46,27 @@ class TotalQueue(Workload):
         findings = Findings(self.name, "unexpected", "aborted-read", "duplicate", "lost")
         takes = [one for one in operations if one.function != "enqueue" and one.ok]
         takes.sort(key=lambda one: one.completed or 0)
-        repeated = self._come_out(operations, takes, findings)
-        missing = self._missing(operations, takes)
+        repeated = self._check_dequeues(operations, takes, findings)
+        missing = self._unmatched_enqueues(operations, takes)
         pending = [one for one in operations if one.pending and one.function != "enqueue"]
-        excuse = "" if not pending else _excuse(len(missing), pending)
+        excuse = "" if not pending else _explain_missing(len(missing), pending)
         if missing and not excuse:
             drained = any(one.function == "drain" or one.result is None for one in takes)
             drained = drained or any(one.outcome is FAIL and "empty" in (one.error or "").lower() for one in operations)
             doubt = "" if drained else " (nothing here shows that the queue was ever empty; it is taken to have been drained)"
             for enqueue in missing:
-                findings.note("lost", partial(self._lost, enqueue, operations, takes, doubt), enqueue)
+                findings.note("lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue)
         if findings:
             return findings.verdict()
         if missing:
-            return self._unknown(f"{counted(len(missing), 'acknowledged element')} never came out, and {excuse}: {_named(missing)}")
+            return self._unknown(f"{counted(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}")
         if not any(one.function == "enqueue" for one in operations):
             return self._valid("nothing was enqueued, and nothing came out")
         again = f", {counted(repeated, 'element')} more than once, which is not held against the queue" if repeated else ""
         return self._valid(f"every acknowledged element came out{again}")
 
-    def _come_out(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
-        """Note what cannot have come out; gives how many elements came out too often, where that is allowed."""
+    def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
+        """Record invalid dequeues.  Return the number of duplicated elements if duplicates are allowed."""
         put: Counter[Value] = Counter()
         taken: Counter[Value] = Counter()
         enqueues = (one for one in operations if one.function == "enqueue")
@@ -88,14 +87,14 @@ class TotalQueue(Workload):
                 if put[value] == 0:
                     self._note_unexpected(value, take, failed.get(value), findings)
                 elif self.exactly_once:
-                    before = self._story(value, operations, takes, take) if findings.wants("duplicate") else ()
+                    before = self._earlier_operations(value, operations, takes, take) if findings.wants("duplicate") else ()
                     self._note_duplicate(value, before, take, taken[value], findings)
                 else:
                     repeated[value] = None
         return len(repeated)
 
-    def _missing(self, operations: Sequence[Operation], takes: Sequence[Operation]) -> list[Operation]:
-        """Acknowledged enqueues that are left over if each is given an element of its own that came out after it began."""
+    def _unmatched_enqueues(self, operations: Sequence[Operation], takes: Sequence[Operation]) -> list[Operation]:
+        """Return the acknowledged enqueues that cannot be matched with a dequeue that completed after they began."""
         missing: list[Operation] = []
         out: Counter[Value] = Counter()
         at = len(takes)
@@ -132,8 +131,8 @@ class TotalQueue(Workload):
                 dequeue,
             )
 
-    def _story(self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation) -> list[Operation]:
-        """Who had put an element in by then, and with whom it came out before."""
+    def _earlier_operations(self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation) -> list[Operation]:
+        """Return the enqueues and earlier dequeues of `value`, up to the dequeue `last`."""
         enqueues = (one for one in operations if one.function == "enqueue" and one.invoked < (last.completed or 0))
         put = [one for one in enqueues if one.argument == value and one.outcome is not FAIL]
         return [*put, *(take for take in takes[: takes.index(last)] if value in self._elements(take))]
@@ -150,8 +149,8 @@ class TotalQueue(Workload):
             dequeue,
         )
 
-    def _lost(self, enqueue: Operation, operations: Sequence[Operation], takes: Sequence[Operation], doubt: str) -> str:
-        """What is missing since this enqueue began: before that nothing of it can have come out."""
+    def _describe_loss(self, enqueue: Operation, operations: Sequence[Operation], takes: Sequence[Operation], doubt: str) -> str:
+        """Describe a lost element, counting only enqueues and dequeues since `enqueue` began."""
         value, since = enqueue.argument, enqueue.invoked
         put = sum(one.function == "enqueue" and one.ok and one.argument == value and one.invoked >= since for one in operations)
         came = [take.completed or 0 for take in takes for element in self._elements(take) if element == value]
@@ -163,8 +162,8 @@ class TotalQueue(Workload):
         return f"from {ended(enqueue)} on element {render(value)} {times}{doubt}"
 
 
-def _excuse(missing: int, pending: Sequence[Operation]) -> str:
-    """Why so many elements need not be lost; empty if some must be."""
+def _explain_missing(missing: int, pending: Sequence[Operation]) -> str:
+    """Return how the `pending` operations could account for `missing` elements, or "" if they cannot."""
     drain = next((one for one in pending if one.function == "drain"), None)
     if drain is not None:
         return f"{began(drain)}, whose outcome is unknown, may have taken any number"
@@ -173,8 +172,8 @@ def _excuse(missing: int, pending: Sequence[Operation]) -> str:
     return ""
 
 
-def _named(missing: Sequence[Operation]) -> str:
-    """The first few elements that are missing, and who put them in."""
-    told = [f"{render(one.argument)}, put in by {ended(one)}" for one in missing[:TOLD]]
-    return "; ".join([*told, *([f"and {len(missing) - TOLD} more"] if len(missing) > TOLD else [])])
+def _list_missing(missing: Sequence[Operation]) -> str:
+    """List the first few missing elements and their enqueues."""
+    parts = [f"{render(one.argument)}, put in by {ended(one)}" for one in missing[:TOLD]]
+    return "; ".join([*parts, *([f"and {len(missing) - TOLD} more"] if len(missing) > TOLD else [])])
 

@@ -1,8 +1,7 @@
-"""Keys that one client inserts one after another, and others look for in the reverse order: Jepsen's `sequential`.
+"""Jepsen's `sequential` workload: one client inserts keys in order, and others read them in reverse order.
 
-Each key is inserted and looked for in a transaction of its own.  Who finds a later one, and then not an earlier one, sees the client's
-inserts in an order in which it did not make them.  That is neither sequential consistency nor causality, though each transaction by itself
-may be serializable.
+Each insert and each lookup is a separate transaction.  A reader that finds a later key and then misses an earlier one has seen the inserts
+out of order.  That violates sequential and causal consistency, even if the transactions are serializable.
 """
 
 from __future__ import annotations
@@ -23,12 +22,12 @@ __all__ = ["SequentialInserts"]
 
 @dataclass(frozen=True)
 class SequentialInserts(Workload):
-    """No read finds a later insert and then misses an earlier one: `read(g) -> (g, (last, ..., first))`, None for what it did not find.
+    """No read finds a later insert and then misses an earlier one: `read(g) -> (g, (last, ..., first))`, with None for a missing key.
 
-    Formula: behind what a read found there is no None.  `g` names a group of keys, inserted by one client in their order and looked for
-    in the reverse one; inserts themselves are not looked at, as whoever reads knows their order.  Cost: linear in what was read.
+    `g` names a group of keys that one client inserts in order.  In a read's result, None must not follow a value.  The inserts themselves
+    are not examined.
 
-    The evidence's kind is `insert-missed`.
+    Evidence kind: `insert-missed`.  Cost: linear in the size of the reads.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"read"})
@@ -41,7 +40,7 @@ class SequentialInserts(Workload):
             found = self._found(read)
             missed = next((place for place in range(1, len(found)) if found[place] is None and found[place - 1] is not None), None)
             if missed is not None:
-                findings.note("insert-missed", partial(_said, read, found[missed - 1]), read)
+                findings.note("insert-missed", partial(_describe_miss, read, found[missed - 1]), read)
         if findings:
             return findings.verdict()
         if not reads:
@@ -55,5 +54,5 @@ class SequentialInserts(Workload):
         raise malformed(self.name, read, f"a read returns its group and what it found there, (g, (last, ..., first)), not {render(result)}")
 
 
-def _said(read: Operation, later: Value) -> str:
+def _describe_miss(read: Operation, later: Value) -> str:
     return f"{ended(read)} found {render(later)}, and then not what had been inserted before it"

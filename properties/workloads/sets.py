@@ -1,20 +1,14 @@
-"""Sets that only grow, as Jepsen tests them: `set`, with one read in the end, and `set-full`, with reads all along.
+"""Jepsen's checkers for grow-only sets: `set`, with one final read, and `set-full`, with reads throughout.
 
-Both are `add(x)` and `read() -> (x, ...)`.  As specifications they are `GrowSet`, and whether that is linearizable is another
-question: a set may be eventually consistent, and here it is asked for lost elements, not for order.
+Both use `add(x)` and `read() -> (x, ...)`.  They look for lost elements, so an eventually consistent set can pass.  To check
+linearizability, use the `GrowSet` specification.
 
-`SetFull` follows each element through time.  It is **known** once its add is acknowledged or a read that shows it has ended,
-whichever is first.  A read that begins later and misses it is **stale**, if a read that began later still shows it; if none
-does, the element is **lost**.  If no read shows it, and none began after it was known, it was **never read**, which is nobody's
-fault.  An element with an unknown add may show or not, and becomes known once it shows.
+`SetFull` tracks each element over time.  An element is *known* once its add is acknowledged or a read that contains it completes.  If a
+later read misses it, the element is *stale* if a still later read contains it, and *lost* otherwise.  It is *never read* if no read
+contains it and none began after it was known, which is not a violation.  A read that contains an element twice is a violation.
 
-A read that holds an element twice is a violation too.  Jepsen's check for that has been dead code since 2019, as it asks
-whether a frequency is below one, which none is.
-
-Cost: linear in what was read, besides sorting.  Most elements are in every read from some read on, and all that begin with the same one
-share what there is to know of them.  Any other element is looked up in the reads that hold it, and the latest read that misses it is
-found by walking back over those, so no read is compared with the elements that it misses.  People are told of the first read
-that misses what is gone, since that is where to look for the cause; the last one says only that it never came back.
+Cost: linear in the size of the reads, plus sorting.  Most elements appear in every read from some point on, and those that first appear in
+the same read share one record.  Other elements are looked up only in the reads that contain them.
 """
 
 from __future__ import annotations
@@ -37,15 +31,15 @@ from .workload import Workload
 __all__ = ["SetFinal", "SetFull"]
 
 ADDS = ("add", "broadcast")
-"""What adds an element; Maelstrom calls it a broadcast where every node is to have it in the end."""
+"""The functions that add an element.  `broadcast` is the name in Maelstrom's broadcast workload."""
 
 
 REMOVES = frozenset({"clear", "del", "delete", "discard", "pop", "rem", "remove"})
-"""What a set that only grows does not know."""
+"""Functions that remove elements, which a grow-only set does not support."""
 
 
 class _Adds:
-    """The adds of a history by element: when the first began that did not fail, the first acknowledged one, a failed one."""
+    """An index of adds by element: the first invocation that did not fail, the first acknowledged add, and a failed add."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         self.began: dict[Value, int] = {}
@@ -65,7 +59,7 @@ class _Adds:
                     self.acknowledged[element] = one
 
     def judge(self, read: Operation, element: Value, findings: Findings) -> None:
-        """Note an element that this read cannot have seen."""
+        """Record a violation if `read` contains `element` although no add of it could have taken effect yet."""
         assert read.completed is not None
         if self.began.get(element, NEVER) < read.completed:
             return
@@ -83,7 +77,7 @@ class _Adds:
 
 
 def _note_repeated(read: Operation, elements: Sequence[Value], findings: Findings) -> None:
-    """Note each element that a read holds more than once."""
+    """Record each element that a read contains more than once."""
     for element, times in Counter(elements).items():
         if times > 1:
             findings.note("duplicate", partial("element {} is {} times in {}".format, render(element), times, ended(read)), read)
@@ -91,12 +85,12 @@ def _note_repeated(read: Operation, elements: Sequence[Value], findings: Finding
 
 @dataclass(frozen=True)
 class SetFinal(Workload):
-    """Elements are added, and a read in the end shows what is there: `add(x)`, `read() -> (x, ...)`; Jepsen's `set`.
+    """The final read contains every acknowledged element: `add(x)`, `read() -> (x, ...)`.  This is Jepsen's `set`.
 
-    Formula: the read that ended last holds every element whose add was acknowledged before that read began, and none that was not
-    added before it ended by an add that did not fail, and none twice.  Without a read the verdict is `unknown`.  Cost: linear.
+    The final read is the last to complete.  It must contain every element that was acknowledged before it began.  It must contain no
+    duplicate, and no element whose add failed or had not begun.  Without a read the verdict is `unknown`.
 
-    The evidence's kind is `lost`, `unexpected`, `aborted-read` or `duplicate`.
+    Evidence kinds: `lost`, `unexpected`, `aborted-read`, `duplicate`.  Cost: linear.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({*ADDS, "read"})
@@ -132,13 +126,16 @@ class SetFinal(Workload):
 
 @dataclass(frozen=True)
 class SetFull(Workload):
-    """Elements are added and stay, as reads all along show: `add(x)`, `read() -> (x, ...)`; Jepsen's `set-full`.
+    """No element is lost from a set that is read throughout the run: `add(x)`, `read() -> (x, ...)`.  This is Jepsen's `set-full`.
 
-    Formula: of the reads that show an element or that began after it was known, the one that began last shows it; with
-    `linearizable`, all that began after it was known do.  No read shows an element twice, or one that nobody had begun to add by
-    then, or whose add failed.  If no element was read after it was known, the verdict is `unknown`.  Cost: see the module.
+    An element is known once its add is acknowledged or a read that contains it completes.  The last read to begin after that must contain
+    it.  No read may contain a duplicate, or an element whose add failed or had not begun.  The verdict is `unknown` if no read shows any
+    element.
 
-    The evidence's kind is `lost`, `duplicate`, `unexpected`, `aborted-read`, or `stale` where that is not allowed.
+    Evidence kinds: `lost`, `duplicate`, `unexpected`, `aborted-read`, `stale`.  Cost: linear in the size of the reads, plus sorting.
+
+    Args:
+        linearizable: Also reject stale reads, so every read that begins after an element is known must contain it.
     """
 
     linearizable: bool = False
@@ -153,7 +150,7 @@ class SetFull(Workload):
         if not reads:
             return self._unknown("the set was never read, so nothing can be said of what is in it")
         adds = _Adds(operations)
-        shown = self._shown(reads, adds, findings)
+        shown = self._index_reads(reads, adds, findings)
         unseen = _Sightings((), NEVER, len(reads) - 1)
         begins = [one.invoked for one in reads]
         stable = stale = unread = 0
@@ -164,18 +161,18 @@ class SetFull(Workload):
                 known = add.completed
             first = bisect_right(begins, known)
             if missing < first:
-                missing = -1  # what began before the element was known may miss it
+                missing = -1  # a read that began before the element was known may miss it
             last = seen[-1] if seen else -1
             if missing > last:
-                story = Loss(element, add, reads, seen, max(first, last + 1))
-                findings.note("lost", story.lost, *story.operations())
+                loss = Loss(element, add, reads, seen, max(first, last + 1))
+                findings.note("lost", loss.lost, *loss.operations())
             elif last > missing:
                 stable += 1
                 if missing >= 0:
                     stale += 1
                     if self.linearizable:
-                        story = Loss(element, add, reads, seen, first_without(seen, first))
-                        findings.note("stale", story.stale, *story.operations())
+                        loss = Loss(element, add, reads, seen, first_without(seen, first))
+                        findings.note("stale", loss.stale, *loss.operations())
             else:
                 unread += 1
         if findings:
@@ -187,8 +184,8 @@ class SetFull(Workload):
         notes += [never] if never else []
         return self._valid(f"{counted(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
 
-    def _shown(self, reads: Sequence[Operation], adds: _Adds, findings: Findings) -> Mapping[Value, _Sightings]:
-        """The reads that show each element; notes what none can have shown."""
+    def _index_reads(self, reads: Sequence[Operation], adds: _Adds, findings: Findings) -> Mapping[Value, _Sightings]:
+        """Return the reads that contain each element, and record duplicate and impossible elements."""
         collections = [collection(self.name, read) for read in reads]
         times: Counter[Value] = Counter()
         for read, elements in zip(reads, collections, strict=True):
@@ -211,9 +208,9 @@ class SetFull(Workload):
 
 
 class _Sightings(NamedTuple):
-    """The reads that show an element, by number in the order of their beginnings.
+    """The indices, in invocation order, of the reads that contain an element.
 
-    `known` is when the first of them ended, and `missing` the latest read that is not among them, -1 if all are.
+    `known` is the earliest completion among them.  `missing` is the last read without the element, or -1.
     """
 
     reads: Sequence[int]
@@ -228,7 +225,7 @@ def _look_up(
     adds: _Adds,
     findings: Findings,
 ) -> None:
-    """Give each of these elements the reads that show it and can; notes those that cannot."""
+    """Append to each entry of `elements` the reads that validly contain it, and record the invalid ones."""
     for number, read in enumerate(reads):
         assert read.completed is not None
         for element in dict.fromkeys(collections[number]):

@@ -1,8 +1,7 @@
-"""The shapes in which histories give what operations said: maps, collections, numbers.
+"""Parse the maps, collections and numbers in the arguments and results of operations.
 
-A value of a history is immutable, so a map arrives as a tuple of pairs (see `readers/edn.py`), as does a vector of pairs; both
-mean the same here.  A program of one's own may give a mapping.  Everything that is of another shape is an error of the history
-or of whoever chose the checker, and says which operation it is.
+History values are immutable, so a recorded map arrives as a tuple of pairs (see `readers/edn.py`).  A vector of pairs means the same here.
+A Python program may also pass a mapping.  Any other shape means a bad history or the wrong checker, and the error names the operation.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ __all__ = ["collection", "field", "malformed", "mapping", "whole"]
 
 
 def malformed(name: str, operation: Operation, what: str) -> SpecificationError:
-    """The error for an operation that cannot be understood: whose checker asks, which operation, and what is wrong with it."""
-    said = f"{name}: operation {operation.id} of process {operation.process}, {operation.called()}: {what}"
-    return SpecificationError(said).about(operation)
+    """Return an error that names the checker, the malformed operation and its defect."""
+    message = f"{name}: operation {operation.id} of process {operation.process}, {operation.called()}: {what}"
+    return SpecificationError(message).about(operation)
 
 
 def mapping(value: Value) -> dict[Value, Value] | None:
-    """The map that a value is; None if it is none."""
+    """Return `value` as a dict, or None if it is not a map."""
     if isinstance(value, tuple):
         for pair in value:
             if pair.__class__ is not tuple or len(pair) != 2:
@@ -32,11 +31,11 @@ def mapping(value: Value) -> dict[Value, Value] | None:
 
 
 def field(value: Value, *names: str) -> Value:
-    """What a map has under the first of these names that it has; None if it is no map, or has none of them."""
+    """Return the entry for the first of `names` in the map `value`.  Return None if there is none or `value` is not a map."""
     if not isinstance(value, tuple | Mapping):
         return None
     found: dict[Value, Value] = {}
-    # A million maps are not made into dictionaries for one field of each.
+    # Scan the pairs, because building a full dict for each of a million maps is slow.
     for pair in value if isinstance(value, tuple) else value.items():
         if not isinstance(pair, tuple) or len(pair) != 2:
             return None
@@ -46,10 +45,10 @@ def field(value: Value, *names: str) -> Value:
 
 
 def collection(name: str, operation: Operation) -> tuple[Value, ...]:
-    """The elements that an operation returned; nil is no element at all.
+    """Return the operation's result as a tuple of elements.  None counts as empty.
 
     Raises:
-        SpecificationError: it returned something else.
+        SpecificationError: The result is not a collection.
     """
     result = operation.result
     if isinstance(result, tuple):
@@ -64,7 +63,7 @@ def collection(name: str, operation: Operation) -> tuple[Value, ...]:
 
 
 def whole(value: Value) -> int | None:
-    """The whole number that a value is; None if it is none.  Sums of fractions are rounded, which is no evidence of anything."""
+    """Return `value` as an int, or None if it is not a whole number.  Fractions are excluded because their sums have rounding errors."""
     if type(value) is int:
         return value
     return int(value) if isinstance(value, float) and value.is_integer() else None

@@ -1,7 +1,7 @@
-"""What a history consists of: how calls ended, and which errors nobody expected (Jepsen's `stats`, `unhandled-exceptions`).
+"""Summaries of outcomes and errors, like Jepsen's `stats` and `unhandled-exceptions`.
 
-A test whose every write failed has tested nothing, however valid all else is; and errors that nobody thought of are the
-first place to look at.
+A test in which every write failed has tested nothing, even if all other checkers pass.  Unexpected errors are the first thing to
+investigate.
 """
 
 from __future__ import annotations
@@ -21,18 +21,21 @@ from .workload import Workload
 
 __all__ = ["Stats", "UnhandledErrors", "error_class"]
 
-TOLD = 12
-"""How many functions or errors are told of."""
+MAX_LISTED = 12
+"""The maximum number of functions or error classes listed."""
 
 
 @dataclass(frozen=True)
 class Stats(Workload):
-    """Every function that was called has succeeded at least once; says how often each ended `ok`, `fail` and `info`.
+    """Every function succeeded at least once.  The verdict also counts each function's `ok`, `fail` and `info` outcomes.
 
-    A compare-and-set, or an attempt to get a lock, that returned false did nothing, so it counts as `fail` whatever was recorded.
-    Formula: for each function that occurs, but for those in `hopeless` (calls that never can succeed, like Jepsen's `crash`), an
-    operation ended `ok`.  Jepsen's documentation calls the other case unknown and its code false; here it is `invalid`.  Cost:
-    linear.  The evidence's kind is `never-ok`.
+    A compare-and-set or lock attempt that returned false counts as `fail`, whatever was recorded.  A function that never succeeded makes
+    the verdict `invalid`.
+
+    Evidence kind: `never-ok`.  Cost: linear.
+
+    Args:
+        hopeless: Functions that are not expected to succeed, such as Jepsen's `crash`.
     """
 
     hopeless: frozenset[str] = frozenset({"crash", "debug-topic-partitions"})
@@ -44,7 +47,7 @@ class Stats(Workload):
         first: dict[str, Operation] = {}
         try:
             operations = refused(operations)
-        except SpecificationError:  # some may have been, or not: they ended ok
+        except SpecificationError:  # the results are ambiguous, so keep those operations as ok
             operations = refused(operations, returns="nothing")
         for one in operations:
             first.setdefault(one.function, one)
@@ -53,28 +56,30 @@ class Stats(Workload):
         findings = Findings(self.name, "never-ok")
         for function, by_end in counts.items():
             if not by_end[OK] and function not in self.hopeless:
-                findings.note("never-ok", partial(_never, function, by_end), first[function])
-        told = "; ".join(f"{function}: {_ends(by_end)}" for function, by_end in [*counts.items()][:TOLD])
-        return findings.verdict() if findings else self._valid(f"{counted(len(operations), 'operation')}: {told}")
+                findings.note("never-ok", partial(_describe_never_ok, function, by_end), first[function])
+        summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:MAX_LISTED])
+        return findings.verdict() if findings else self._valid(f"{counted(len(operations), 'operation')}: {summary}")
 
 
-def _ends(by_end: dict[Outcome, int]) -> str:
+def _format_outcomes(by_end: dict[Outcome, int]) -> str:
     return ", ".join(f"{number} {outcome.value}" for outcome, number in by_end.items())
 
 
-def _never(function: str, by_end: dict[Outcome, int]) -> str:
-    return f"no {function} ever ended ok ({_ends(by_end)}), so nobody saw it work"
+def _describe_never_ok(function: str, by_end: dict[Outcome, int]) -> str:
+    return f"no {function} ever ended ok ({_format_outcomes(by_end)}), so nobody saw it work"
 
 
 @dataclass(frozen=True)
 class UnhandledErrors(Workload):
-    """Which errors operations with an unknown outcome ended with: how often each, and an example.
+    """Count the errors of operations with unknown outcome by class, and give an example of each.
 
-    It is `valid` whatever there is, as in Jepsen; the reason tells.  With `allowed`, classes of errors that are expected, any other
-    one is a violation.  An error's class is its first word where a colon follows or it stands alone or in brackets
-    (`java.net.SocketTimeoutException: Read timed out`), else its text without numbers.
+    An error's class is its first word if that word stands alone, precedes a colon or follows an opening bracket, as in
+    `java.net.SocketTimeoutException: Read timed out`.  Otherwise it is the text with each number replaced by N.
 
-    Formula: every `info` completion has an error of an allowed class.  Cost: linear.  The evidence's kind is `error:` and the class.
+    Evidence kind: `error:` followed by the class.  Cost: linear.
+
+    Args:
+        allowed: The expected error classes.  Any other class is a violation.  With None the verdict is always `valid`, as in Jepsen.
     """
 
     allowed: frozenset[str] | None = None
@@ -84,7 +89,7 @@ class UnhandledErrors(Workload):
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         found: dict[str, list[Operation]] = {}
         for one in operations:
-            # One that was never completed was cut off with the history and met no error.
+            # An operation that was still open when the history ended has no error.
             if one.pending and one.completed_at is not None:
                 found.setdefault(error_class(one.error), []).append(one)
         ordered = sorted(found.items(), key=lambda item: -len(item[1]))
@@ -98,9 +103,9 @@ class UnhandledErrors(Workload):
                 return findings.verdict()
         if not ordered:
             return self._valid("no operation ended with an error of unknown consequence")
-        told = "; ".join(f"{kind} {counted(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:TOLD])
-        more = f"; and {len(ordered) - TOLD} more kinds" if len(ordered) > TOLD else ""
-        return self._valid(f"operations of unknown outcome ended with {told}{more}")
+        summary = "; ".join(f"{kind} {counted(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:MAX_LISTED])
+        more = f"; and {len(ordered) - MAX_LISTED} more kinds" if len(ordered) > MAX_LISTED else ""
+        return self._valid(f"operations of unknown outcome ended with {summary}{more}")
 
 
 CLASS = re.compile(r"\s*:?(?P<alone>[A-Za-z_][\w.$/-]*)(?:$|:$|:\s)|[(\[{][\s(\[{:'\"]*(?P<inside>[A-Za-z_][\w.$/-]*)")
@@ -109,7 +114,7 @@ LONGEST = 60
 
 
 def error_class(error: str | None) -> str:
-    """The class of an error, by which errors are counted."""
+    """Return the class under which an error message is counted."""
     if not error:
         return "no reason given"
     word = CLASS.match(error)

@@ -1,4 +1,4 @@
-"""Unique identifiers: no two calls get the same (Jepsen's `unique-ids`)."""
+"""Jepsen's `unique-ids` checker: no two calls return the same identifier."""
 
 from __future__ import annotations
 
@@ -17,10 +17,11 @@ __all__ = ["UniqueIds"]
 
 @dataclass(frozen=True)
 class UniqueIds(Workload):
-    """No two calls of `generate() -> id` get the same one.
+    """No two successful calls of `generate() -> id` return the same id.
 
-    Formula: the results of calls that ended `ok` differ.  What a call with an unknown outcome was given nobody knows, so it excludes
-    nothing.  Cost: linear.  The evidence's kind is `duplicate-id`.
+    Calls with an unknown outcome have no known result and are ignored.
+
+    Evidence kind: `duplicate-id`.  Cost: linear.
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"generate"})
@@ -34,11 +35,11 @@ class UniqueIds(Workload):
                 continue
             earlier = first.setdefault(one.result, one)
             if earlier is not one:
-                findings.note("duplicate-id", partial(_twice, earlier, one), earlier, one)
+                findings.note("duplicate-id", partial(_describe_duplicate, earlier, one), earlier, one)
         if findings:
             return findings.verdict()
         return self._valid(f"{counted(len(first), 'id')}, all different" if first else "no call was given an id")
 
 
-def _twice(earlier: Operation, later: Operation) -> str:
+def _describe_duplicate(earlier: Operation, later: Operation) -> str:
     return f"id {render(later.result)} was given to {ended(earlier)} and to {ended(later)}"

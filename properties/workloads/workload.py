@@ -1,7 +1,7 @@
-"""What the checkers of workloads have in common: they collect some functions' operations, and judge them as a whole.
+"""The base class of workload checkers, which collect the operations of some functions and check them together.
 
-While a simulation runs they look whenever the history has doubled, and end the run at a violation that nothing can repair.  Not
-all are of that kind: what is lost so far may yet be found.
+During a simulation, the check runs each time the history doubles.  Only a permanent violation ends the run early.  A lost element, for
+example, may still reappear.
 """
 
 from __future__ import annotations
@@ -24,10 +24,14 @@ __all__ = ["Workload", "events"]
 
 @dataclass(frozen=True)
 class Workload(ABC):
-    """A property of the operations of certain functions, what a workload promises of them; others are not looked at.
+    """The base class for a checker of one workload's operations.  Operations of other functions are ignored.
 
-    `unfit` are functions that change what it is about in ways that it does not know, so that nothing is promised.  `lasting` are the kinds
-    of evidence that stay true whatever follows.  Cost: all looks together, about two more than one at the end.
+    Cost: all checks during a run together take about two more than the final check alone.
+
+    Attributes:
+        functions: The functions to check, or None for all.
+        unfit: Functions that change the object in ways that the checker does not model.  A history with one is rejected.
+        lasting: The evidence kinds that no later operation can repair.  They end a run early.
     """
 
     functions: ClassVar[frozenset[str] | None] = None
@@ -36,18 +40,24 @@ class Workload(ABC):
 
     @property
     def name(self) -> str:
-        """How verdicts call it: by its class."""
+        """The name shown in verdicts, which is the class name."""
         return type(self).__name__
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has doubled."""
+        """Return a new monitor that checks the history each time its length doubles."""
         return Collecting(self, growth=2, for_good=self._for_good)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations.
+        """Check a history against the workload.
+
+        Args:
+            operations: The operations of the history, in any order.
+
+        Returns:
+            The verdict, with evidence if it is invalid.
 
         Raises:
-            SpecificationError: one of them is not of the shape that the workload has, or `unfit`.
+            SpecificationError: An operation is malformed, or its function is in `unfit`.
         """
         given = with_outcomes(operations)
         self.refuse_unfit(given)
@@ -59,10 +69,10 @@ class Workload(ABC):
             return self._judged(chosen)
 
     def refuse_unfit(self, operations: Iterable[Operation]) -> None:
-        """See that none of these operations is `unfit`.
+        """Reject a history that uses a function in `unfit`.
 
         Raises:
-            SpecificationError: one is.
+            SpecificationError: One of `operations` uses such a function.
         """
         unfit = next((one for one in operations if one.function in self.unfit), None) if self.unfit else None
         if unfit is not None:
@@ -71,7 +81,7 @@ class Workload(ABC):
 
     @abstractmethod
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
-        """The verdict on operations of this workload in the order of their invocations, at least one."""
+        """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
     def _for_good(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
@@ -84,9 +94,9 @@ class Workload(ABC):
 
 
 def events(operations: Sequence[Operation]) -> Iterator[tuple[bool, Operation]]:
-    """Beginnings (True) and ends of operations in the order of events: those of calls that may count, and all `ok` ends.
+    """Yield (True, operation) for each invocation that did not fail and (False, operation) for each `ok` completion, in event order.
 
-    The operations are in the order of their invocations.
+    `operations` must be in invocation order.
     """
     endings = [one for one in operations if one.outcome is OK and one.completed is not None]
     endings.sort(key=attrgetter("completed"))

@@ -1,4 +1,4 @@
-"""Jepsen's kafka workload: partitioned logs, their consumers and producers, and transactions of both."""
+"""Jepsen's `kafka` workload: partitioned logs with producers, consumers and transactions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Consumers and producers: whether what each of them polls and sends goes on where it left off."""
+"""Check that each producer's offsets increase and that each consumer continues where it stopped."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from .messages import Message, assigned
 __all__ = ["follow_consumers", "follow_producers"]
 
 Place: TypeAlias = tuple[int, Operation, Message]
-"""A place in the order of a log, who polled it, and what was there."""
+"""A position in a log's order, the operation that polled it, and the message."""
 
 offset_of = itemgetter(0)
 
 
 def follow_producers(logs: Logs, findings: Findings) -> None:
-    """Note each message whose offset is not higher than that of the one that its process sent to the log before."""
+    """Record each send whose offset is not above that of its process's previous send to the same key."""
     latest: dict[str, dict[Value, int]] = {}
     offsets: list[int | None] = []
-    for number, (one, key, told, value) in enumerate(logs.sends()):
-        offset = told
+    for number, (one, key, describe, value) in enumerate(logs.sends()):
+        offset = describe
         if offset is None:
             log = logs.by_key[key]
             if value not in log.several and log.sender(value) is not None:
-                offset = log.offsets.get(value)  # as polls show
+                offset = log.offsets.get(value)  # the offset that polls revealed
         offsets.append(offset)
         if offset is None:
             continue
@@ -41,11 +41,11 @@ def follow_producers(logs: Logs, findings: Findings) -> None:
         if before is not None and offset <= (earlier := offsets[before] or 0):
             sender, _key, (_offset, last) = logs.message_at(before)
             kind = "int-nonmonotonic-send" if sender is one else "nonmonotonic-send"
-            findings.note(kind, partial(_after, "sent", key, (offset, value), one, (earlier, last), sender), sender, one)
+            findings.note(kind, partial(_describe_order, "sent", key, (offset, value), one, (earlier, last), sender), sender, one)
 
 
 def follow_consumers(logs: Logs, findings: Findings) -> None:
-    """Note each message that does not follow the one that its process polled of the log before."""
+    """Record each polled message that does not directly follow its process's previous one for the same key."""
     consumers: dict[str, _Consumer] = {}
     ends: list[int] = []
     for number, (one, key, messages) in enumerate(logs.polls()):
@@ -58,10 +58,11 @@ def follow_consumers(logs: Logs, findings: Findings) -> None:
 
 
 class _Consumer:
-    """Where a process is in each log.
+    """A process's position in each log.
 
-    `_position` maps keys to the number of the last poll, whose last message has its place in `ends`; `_rewound` are keys of which a new
-    assignment may begin at the start.  A poll that did not end `ok` gives its places back: they are `_kept` until the next operation.
+    `_position` maps a key to the index of its last poll, and `ends` gives that poll's last log position.  `_rewound` holds reassigned keys,
+    which may restart from the beginning.  `_kept` holds the state before a poll that did not end `ok`, to be restored at the next
+    operation.
     """
 
     __slots__ = ("_ends", "_findings", "_kept", "_logs", "_position", "_rewound", "_subscribed")
@@ -76,17 +77,17 @@ class _Consumer:
         self._kept: tuple[Operation, dict[Value, int], set[Value]] | None = None
 
     def move(self, one: Operation, keys: Sequence[Value]) -> None:
-        """Take an assignment or a subscription.  Who has subscribed, before or now, may have been moved."""
-        self._give_back()
+        """Handle an `assign` or `subscribe`.  A current or previous subscription makes the positions unknown."""
+        self._restore()
         moved = self._subscribed or one.function == "subscribe"
         self._subscribed = one.function == "subscribe"
         self._position = {} if moved else {key: self._position[key] for key in keys if key in self._position}
         self._rewound = {*self._position}
 
     def poll(self, number: int, one: Operation, key: Value, messages: Sequence[Message]) -> int:
-        """Compare each message with the one polled before; gives the place of the last, -1 if it is not known."""
+        """Check that each message follows the previous one.  Return the last message's position, or -1 if it is unknown."""
         if self._kept is not None and self._kept[0] is not one:
-            self._give_back()
+            self._restore()
         if one.outcome is not OK and self._kept is None:
             self._kept = one, self._position.copy(), self._rewound.copy()
         log = self._logs.by_key[key]
@@ -106,13 +107,13 @@ class _Consumer:
         one, messages = self._logs.poll_at(number)
         return self._ends[number], one, messages[-1]
 
-    def _give_back(self) -> None:
+    def _restore(self) -> None:
         if self._kept is not None:
             _one, self._position, self._rewound = self._kept
             self._kept = None
 
     def _walk(self, one: Operation, key: Value, log: Log, messages: Sequence[Message], before: Place | None) -> int:
-        """The same, message by message."""
+        """Check a poll one message at a time.  This is the slow path of `poll`."""
         anew = key in self._rewound
         for message in messages:
             place = log.place(message)
@@ -120,31 +121,31 @@ class _Consumer:
                 before = None
                 continue
             if before is not None and place != before[0] + 1 and not (anew and place == 0):
-                self._jump(key, log, place, message, one, before)
+                self._note_jump(key, log, place, message, one, before)
             before = place, one, message
             anew = False
         self._rewound.discard(key)
         return -1 if before is None else before[0]
 
-    def _jump(self, key: Value, log: Log, place: int, message: Message, one: Operation, before: Place) -> None:
-        """Note a message that does not follow the one polled before."""
+    def _note_jump(self, key: Value, log: Log, place: int, message: Message, one: Operation, before: Place) -> None:
+        """Record a skip or a nonmonotonic poll."""
         step = place - before[0]
         inside = "int-" if before[1] is one else ""
-        told = partial(_after, "polled", key, message, one, before[2], before[1])
+        describe = partial(_describe_order, "polled", key, message, one, before[2], before[1])
         if step < 1:
-            self._findings.note(f"{inside}nonmonotonic-poll", told, before[1], one)
+            self._findings.note(f"{inside}nonmonotonic-poll", describe, before[1], one)
             return
         log.skip(before[0], place)
         between = log.order[before[0] + 1]
         more = f" and {counted(step - 2, 'more message')}" if step > 2 else ""
         missed = named(key, (between, log.values[between])) + more
-        self._findings.note(f"{inside}poll-skip", partial(_skipped, told, missed), before[1], one)
+        self._findings.note(f"{inside}poll-skip", partial(_describe_skip, describe, missed), before[1], one)
 
 
-def _after(what: str, key: Value, message: Message, one: Operation, earlier: Message, before: Operation) -> str:
+def _describe_order(what: str, key: Value, message: Message, one: Operation, earlier: Message, before: Operation) -> str:
     where = "which had just" if before is one else f"after {ended(before)} had"
     return f"{ended(one)} {what} {named(key, message)}, {where} {what} {named(key, earlier)}"
 
 
-def _skipped(told: Callable[[], str], missed: str) -> str:
-    return f"{told()}, and not {missed}, which is between"
+def _describe_skip(describe: Callable[[], str], missed: str) -> str:
+    return f"{describe()}, and not {missed}, which is between"

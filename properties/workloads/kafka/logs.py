@@ -1,7 +1,7 @@
-"""What a history says of partitioned logs: of each key which offset has which value, who sent it, and whether it was polled.
+"""Reconstruct each key's log from a history: the value at each offset, its sender, and whether it was polled.
 
-Of a million operations memory is what takes the time.  So what was sent and polled is kept in long lists side by side, without a container
-for each, and what is polled again is recognised as a whole: `Log.shown` has the messages of which a further poll says nothing new.
+With a million operations, memory use dominates the run time.  Sends and polls are therefore stored in parallel lists and not as objects.  A
+repeated poll is skipped with one subset test against `Log.shown`.
 """
 
 from __future__ import annotations
@@ -20,23 +20,33 @@ from .messages import Message, Sending, asks, checked, polled, sent
 __all__ = ["Log", "Logs", "Sent", "named"]
 
 Sent: TypeAlias = tuple[Operation, Value, Message]
-"""A message, its key, and who sent it."""
+"""A sending operation, its key and its message."""
 
 
 def named(key: Value, message: Message) -> str:
-    """A message as sentences call it: `'b' in 'k' at offset 1`."""
+    """Describe a message, such as `'b' in 'k' at offset 1`."""
     offset, value = message
     return f"{render(value)} in {render(key)}{'' if offset is None else f' at offset {offset}'}"
 
 
 @dataclass
 class Log:
-    """What is known of one key.
+    """The reconstructed log of one key.  `settle` fills in `order`, `index`, `offsets` and `several`.
 
-    `values` says which value each offset has, the first that was told, and `others` what else was told.  `attempts` are the first sends of
-    each value that did not fail, `repeated` how many there are of those that were sent more than once.  `seen` are the values that were
-    polled, `highest` the message polled with the highest offset.  Once all is known, `order` has the offsets that exist, `index` their
-    places in it, `offsets` that of each value, and `several` all those of a value that has several.
+    Attributes:
+        values: The first value reported for each offset.
+        others: Conflicting (offset, value) reports.
+        attempts: The first send of each value that did not fail.
+        repeated: The number of such sends, for values that were sent more than once.
+        failed: The first failed send of each value.
+        seen: The values that `ok` polls returned.
+        shown: The polled messages that need no further checks.
+        highest: The polled message with the highest offset.
+        order: The existing offsets, sorted.
+        index: The position of each offset in `order`.
+        offsets: The offset of each value.
+        several: All offsets of each value that has more than one.
+        skipped: A difference array that counts the polls that skipped each position.
     """
 
     values: dict[int, Value] = field(default_factory=dict)
@@ -54,16 +64,16 @@ class Log:
     skipped: dict[int, int] = field(default_factory=dict)
 
     def learn(self, key: Value, offset: int, value: Value, one: Operation, findings: Findings) -> None:
-        """Take in that this offset has this value."""
+        """Store the value of an offset, and record a violation if the offset already has another value."""
         other = self.values.setdefault(offset, value)
         if other != value:
-            told = partial("offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), ended(one))
-            sender = self.sender(other)  # who may have been told of the offset, too
-            findings.note("inconsistent-offsets", told, *([sender] if sender is not None else []), one)
+            describe = partial("offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), ended(one))
+            sender = self.sender(other)  # the sender may have received this offset too
+            findings.note("inconsistent-offsets", describe, *([sender] if sender is not None else []), one)
             self.others.append((offset, value))
 
     def settle(self) -> None:
-        """Put what exists in order: what was polled, or sent and acknowledged, but for what failed sends left."""
+        """Sort and index the known offsets, leaving out those whose values only failed sends wrote."""
         values, failed = self.values, self.failed
         self.offsets = dict(zip(values.values(), values, strict=True))
         if self.others or len(self.offsets) < len(values):
@@ -77,21 +87,21 @@ class Log:
         self.index = dict(zip(self.order, range(len(self.order)), strict=True))
 
     def place(self, message: Message) -> int | None:
-        """The place of a message in the order; None if it is not known."""
+        """Return the message's position in `order`, or None if it is unknown."""
         offset, value = message
         return self.index.get(self.offsets.get(value) if offset is None else offset)
 
     def sender(self, value: Value) -> Operation | None:
-        """Who sent this, if only one can have."""
+        """Return the operation that sent `value`, or None if there is not exactly one candidate."""
         return None if value in self.repeated else self.attempts.get(value)
 
     def skip(self, first: int, last: int) -> None:
-        """Somebody polled these two places and nothing between."""
+        """Record that a consumer polled positions `first` and `last` but none between them."""
         self.skipped[first + 1] = self.skipped.get(first + 1, 0) + 1
         self.skipped[last] = self.skipped.get(last, 0) - 1
 
     def passed_over(self, offset: int | None) -> bool:
-        """True if a poll demonstrably passed over this offset."""
+        """Return True if some consumer skipped this offset."""
         place = self.index.get(offset)
         if place is None:
             return False
@@ -101,16 +111,16 @@ class Log:
 
     @cached_property
     def _passed(self) -> tuple[list[int], list[int]]:
-        """Where it changes how many polls passed over a place, and how many do from there on."""
+        """The positions at which the number of skipping polls changes, and the number from each position on."""
         starts = sorted(self.skipped)
         return starts, [*accumulate(self.skipped[start] for start in starts)]
 
 
 class Logs:
-    """All keys, and what was sent and polled in the order of the operations.
+    """The logs of all keys, and all sends and polls in operation order.
 
-    `sends` gives what operations that did not fail sent, `polls` what any showed; where an operation was given other keys there are none,
-    but None.  `mixed` says that some operation did both.
+    `mixed` is True if some operation both sent and polled.  `excuse` is the first poll of unknown outcome by a consumer without assigned
+    keys, which may have consumed messages that look lost.
     """
 
     def __init__(self, name: str, operations: Sequence[Operation], findings: Findings) -> None:
@@ -126,38 +136,38 @@ class Logs:
         self._pollers: list[Operation] = []
         self._polled: tuple[list[Value], list[Sequence[Message] | None]] = [], []
         self._early: list[Sent] = []
-        self._doubtful: list[tuple[int, Sequence[Sending]]] = []
+        self._uncertain_sends: list[tuple[int, Sequence[Sending]]] = []
         self._collect()
         self._acknowledge_seen()
-        self._note_strange()
+        self._note_unsent()
         for key, log in self.by_key.items():
             log.settle()
             self._note_duplicates(key, log)
 
     def sends(self) -> Iterator[tuple[Operation, Value, int | None, Value]]:
-        """Who sent, the key, the offset if its sender was told and certainly so, the value."""
+        """Yield (operation, key, offset, value) for each send that did not fail.  The offset is None unless it is certain."""
         return zip(self._senders, *self._sent, strict=True)
 
     def polls(self) -> Iterator[tuple[Operation, Value, Sequence[Message] | None]]:
-        """Who polled, the key, the messages."""
+        """Yield (operation, key, messages) for each poll.  An `assign` or `subscribe` appears with None for key and messages."""
         return zip(self._pollers, *self._polled, strict=True)
 
     def poller(self, key: Value, message: Message) -> list[Operation]:
-        """Who polled a message first, if anybody did.  Looks at all polls before, so it is for what is put into words."""
+        """Return a list of the first operation that polled a message, if any.  This scans all polls, so use it only for reports."""
         polls = (one for one, other, messages in self.polls() if other == key and messages and message in messages)
         return [*islice(polls, 1)]
 
     def message_at(self, number: int) -> Sent:
-        """One of what was sent."""
+        """Return the send at index `number` of `sends`."""
         keys, offsets, values = self._sent
         return self._senders[number], keys[number], (offsets[number], values[number])
 
     def poll_at(self, number: int) -> tuple[Operation, Sequence[Message]]:
-        """One of the polls: by whom, and the messages."""
+        """Return the operation and messages at index `number` of `polls`."""
         return self._pollers[number], self._polled[1][number] or ()
 
     def log(self, key: Value) -> Log:
-        """The log of a key."""
+        """Return the log of `key`, creating it if needed."""
         log = self.by_key.get(key)
         if log is None:
             log = self.by_key[key] = Log()
@@ -183,7 +193,7 @@ class Logs:
                 self._take_sends(one, sends)
             if polls:
                 if any(key.__class__ is str and key not in self.by_key for key, _messages in polls):
-                    polls = [(self._spelt.get(key, key), messages) for key, messages in polls]
+                    polls = [(self._integer_keys.get(key, key), messages) for key, messages in polls]
                 self._take_polls(one, polls)
                 if sends and one.outcome is not FAIL:
                     self.mixed = True
@@ -194,8 +204,8 @@ class Logs:
                 self.excuse = one
 
     @cached_property
-    def _spelt(self) -> dict[Value, Value]:
-        """The integers among the keys that were sent, by their texts, which is what a poll's object has for keys in JSON."""
+    def _integer_keys(self) -> dict[Value, Value]:
+        """A map from strings to the integer keys that were sent.  JSON turns the integer keys of a poll result into strings."""
         keys = {key for one in self._operations for key, _offset, _value in sent(self.name, one)}
         return {str(key): key for key in keys if type(key) is int and str(key) not in keys}
 
@@ -203,7 +213,7 @@ class Logs:
         keys, offsets, values = self._sent
         certain = one.outcome is OK
         if one.pending and any(offset is not None for _key, offset, _value in sends):
-            self._doubtful.append((len(keys), sends))
+            self._uncertain_sends.append((len(keys), sends))
         for key, offset, value in sends:
             log = self.by_key.get(key) or self.log(key)
             if one.outcome is FAIL:
@@ -229,13 +239,13 @@ class Logs:
                     if offset is not None:
                         log.learn(key, offset, value, one, self._findings)
             elif not log.shown.issuperset(messages):
-                self._take_news(one, key, log, messages)
+                self._take_new_messages(one, key, log, messages)
             self._pollers.append(one)
             keys.append(key)
             rows.append(messages)
 
-    def _take_news(self, one: Operation, key: Value, log: Log, messages: Sequence[Message]) -> None:
-        """Take messages of which some were not polled before, or are not as they should be."""
+    def _take_new_messages(self, one: Operation, key: Value, log: Log, messages: Sequence[Message]) -> None:
+        """Process a poll that contains new or anomalous messages."""
         for message in checked(self.name, one, messages):
             if message in log.shown:
                 continue
@@ -251,39 +261,39 @@ class Logs:
                 log.shown.add(message)
 
     def _note_own(self, one: Operation, sends: Sequence[Sending], polls: Sequence[tuple[Value, Sequence[Message]]]) -> None:
-        """Note what an operation polls that it sends itself."""
+        """Record a `precommitted-read` for each message that an operation both sends and polls."""
         own = {(key, value, offset) for key, offset, value in sends} if one.ok else set()
         for key, message in [(key, message) for key, messages in polls for message in messages]:
-            # Values may repeat, where their offsets tell them apart.
+            # Equal values at different offsets are different messages.
             if own.isdisjoint({(key, message[1], None), (key, message[1], message[0])}):
                 continue
-            told = partial("{} polls {}, which it sends itself".format, ended(one), named(key, message))
-            self._findings.note("precommitted-read", told, one)
+            describe = partial("{} polls {}, which it sends itself".format, ended(one), named(key, message))
+            self._findings.note("precommitted-read", describe, one)
 
-    # -- what is known once all were read ---------------------------------------------------------------
+    # -- checks that need the whole history -------------------------------------------------------------
 
     def _acknowledge_seen(self) -> None:
-        """Sends of unknown outcome that were told offsets: they happened if any of their messages was polled, and nobody else sent it."""
-        for begin, sends in self._doubtful:
+        """Accept the offsets of a send of unknown outcome if one of its messages was polled and has no other sender."""
+        for begin, sends in self._uncertain_sends:
             if any(value in self.by_key[key].seen and self.by_key[key].sender(value) for key, _offset, value in sends):
                 for number, (key, offset, value) in enumerate(sends, begin):
                     if offset is not None:
                         self.by_key[key].learn(key, offset, value, self._senders[number], self._findings)
                         self._sent[1][number] = offset
 
-    def _note_strange(self) -> None:
-        """Note what cannot have been polled, among what was polled before a send of it began."""
+    def _note_unsent(self) -> None:
+        """Record aborted and unexpected reads among the messages that were polled before any send of them was seen."""
         for one, key, message in self._early:
             log = self.by_key[key]
             attempt, failed = log.attempts.get(message[1]), log.failed.get(message[1])
             if attempt is not None and attempt.invoked < (one.completed or 0):
                 continue
             if attempt is None and failed is not None:
-                told = partial("{} polled {}, which {} did not send".format, ended(one), named(key, message), ended(failed))
-                self._findings.note("aborted-read", told, failed, one)
+                describe = partial("{} polled {}, which {} did not send".format, ended(one), named(key, message), ended(failed))
+                self._findings.note("aborted-read", describe, failed, one)
             else:
-                told = partial("{} polled {}, which nobody had sent by then".format, ended(one), named(key, message))
-                self._findings.note("unexpected", told, one)
+                describe = partial("{} polled {}, which nobody had sent by then".format, ended(one), named(key, message))
+                self._findings.note("unexpected", describe, one)
 
     def _note_duplicates(self, key: Value, log: Log) -> None:
         for value, offsets in log.several.items():
@@ -291,16 +301,16 @@ class Logs:
             if len(offsets) > max(1, times):
                 sends = f"sent {counted(times, 'time')}" if times else "never sent by a call that did not fail"
                 where = ", ".join(map(str, sorted(offsets)))
-                told = partial("{} in {} was {} and is at offsets {}".format, render(value), render(key), sends, where)
+                describe = partial("{} in {} was {} and is at offsets {}".format, render(value), render(key), sends, where)
                 sender = [log.attempts[value]] if times else []
                 shown = sorted(offsets)[:TOLD] if self._findings.wants("duplicate") else []
                 polls = [one for offset in shown for one in self.poller(key, (offset, value))]
-                self._findings.note("duplicate", told, *sender, *polls)
+                self._findings.note("duplicate", describe, *sender, *polls)
 
     def unpolled(self) -> tuple[list[int], list[int]]:
-        """Acknowledged messages that nobody polled: those before one that was polled, and those of which nobody knows that they are.
+        """Return the acknowledged but unpolled sends, as two lists of indices for `message_at`.
 
-        Their numbers are those of `message_at`.
+        The first list has those at or below the highest polled offset.  The second has the rest.
         """
         passed: list[int] = []
         unseen: list[int] = []

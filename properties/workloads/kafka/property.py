@@ -1,38 +1,37 @@
-"""Partitioned logs as Kafka has them: what is sent gets an offset, and consumers poll in the order of offsets.
+"""Check Kafka-style partitioned logs, in which sends get offsets and consumers poll in offset order.
 
-All that sends and polls say of offsets makes one order of each key's log.  Against it each consumer and producer is held:
+The offsets in all sends and polls define one order for each key.  The checker reports these anomalies:
 
-====================== ========================================================================================================
-inconsistent-offsets   one offset has two values
-duplicate              one value, sent once, has two offsets
-aborted-read           a poll shows what a failed send had sent (G1a)
-unexpected             a poll shows what nobody had sent by then
-precommitted-read      a transaction polls what it sends itself
-int-poll-skip          an operation polls two messages and not one that is known to be between them
-poll-skip              the same, from one operation of a process to its next
-int-nonmonotonic-poll  an operation polls a message again, or one that comes before
-nonmonotonic-poll      the same, from one operation of a process to its next
-int-nonmonotonic-send  an operation's later message has a lower offset
-nonmonotonic-send      the same, from one operation of a process to its next
-lost-write             an acknowledged message was polled by nobody, though later ones were
-G1c                    transactions that each polled what the one before sent, in a circle (see `transactions.py` for all kinds)
-unseen                 an acknowledged message after all that was polled was polled by nobody
-====================== ========================================================================================================
+====================== ==========================================================================
+inconsistent-offsets   One offset has two values.
+duplicate              A value has more offsets than sends.
+aborted-read           A poll returns the message of a failed send (G1a).
+unexpected             A poll returns a message that was not sent yet.
+precommitted-read      A transaction polls its own send.
+int-poll-skip          One operation skips a known message.
+poll-skip              A process skips a known message between operations.
+int-nonmonotonic-poll  One operation polls the same or an earlier message again.
+nonmonotonic-poll      A process does so between operations.
+int-nonmonotonic-send  The offsets of one operation's sends do not increase.
+nonmonotonic-send      The offsets of a process's sends do not increase between operations.
+lost-write             An acknowledged message was never polled, but a later one was.
+G1c                    Transactions poll each other's sends in a cycle (see `transactions.py`).
+unseen                 An acknowledged message beyond the last polled one was never polled.
+====================== ==========================================================================
 
-Where nothing can be said, nothing is.  A consumer that subscribed may be given other partitions at any time, so what it polls is
-only compared within one poll.  One that did not goes on where it was, whether it was assigned keys or not.  An assignment of keys
-that a process had already goes on, or begins anew at the start (histories do not say whether it sought there).  A poll with an
-unknown outcome may have polled anything, on behalf of all who share its place in the log; so, unless its consumer was assigned keys
-and has a place of its own, it excuses a message that seems lost, if no poll demonstrably passed over that.  Offsets need not be
-contiguous, as transactions leave marks of their own in the log.
+Only certain violations are reported:
 
-Of operations with an unknown outcome, and of those that failed, histories may hold what came back before.  Polls show what is there,
-whatever becomes of them; but a failed one gives its place in the log back.  A send of unknown outcome counts as acknowledged, where
-it was told offsets, once any of its messages was polled, as it happened then.
+- A subscribed consumer may be rebalanced at any time, so its messages are compared only within one poll.
+- Any other consumer must continue where it stopped.  After a key is reassigned to it, it may also restart from the beginning, because
+  histories do not record seeks.
+- A poll of unknown outcome may have consumed messages for its whole group.  Unless its consumer has assigned keys, it can account for a
+  missing message that no poll skipped.
+- Offsets may have gaps, because transactions write markers to the log.
+- Partial results of failed and unknown polls reveal the log's contents, but do not advance the consumer.
+- A send of unknown outcome that received offsets counts as acknowledged once one of its messages is polled.
 
-Prior art: Jepsen's `tests/kafka.clj`, whose kinds and names these are.  Of it, gaps between the sends of a transaction are not
-looked for, which Kafka allows.  What a process sends is compared whatever it subscribed to in between, as a producer has nothing to do with
-that; Jepsen forgets it then.
+The anomaly names are those of Jepsen's `tests/kafka.clj`.  Unlike Jepsen, this checker ignores gaps between a transaction's sends, which
+Kafka allows.  It also compares a process's sends across changes of subscription, which do not affect a producer.
 """
 
 from __future__ import annotations
@@ -57,20 +56,22 @@ KINDS = (
     "inconsistent-offsets", "duplicate", "aborted-read", "unexpected", "precommitted-read", "lost-write", *CYCLES,
     "int-nonmonotonic-poll", "nonmonotonic-poll", "int-poll-skip", "poll-skip", "int-nonmonotonic-send", "nonmonotonic-send", "unseen",
 )  # fmt: skip
-"""The gravest first."""
+"""The evidence kinds, most severe first."""
 
 
 @dataclass(frozen=True)
 class KafkaLog(Workload):
-    """Logs by key: `send((k, v)) -> offset`, `poll() -> {k: ((offset, v), ...)}`, `txn` of both, `assign(keys)`, `subscribe(keys)`.
+    """Kafka-style logs: `send((k, v)) -> offset`, `poll() -> {k: ((offset, v), ...)}`, `txn` of both, `assign(keys)`, `subscribe(keys)`.
 
-    Formula: there is one order of each key's messages, by offset, that all sends and polls agree with; what the module's table lists
-    does not occur.  What was acknowledged and never polled, though nothing later was either, makes the verdict `unknown` unless
-    `final_polls` says that in the end everything was polled from the beginning (True: it is `unseen`) or was not meant to be (False).
-    `isolated_sends` says that what transactions send does not interleave either, which Kafka does not promise.
-    Cost: O(n log n) in the number of messages sent and polled.
+    All sends and polls must agree on one order of each key's messages.  No message may be lost, duplicated, skipped or polled out of order.
 
-    The evidence's kind is one of the module's table.
+    Evidence kinds: Jepsen's names, such as `lost-write`, `duplicate`, `poll-skip` and `G1c`.  `KINDS` lists them all.  Cost: O(n log n) in
+    the messages sent and polled.
+
+    Args:
+        final_polls: How to treat acknowledged messages beyond the last polled one.  True means that the run ends by polling everything, so
+            they are `unseen` violations.  False allows them.  None makes the verdict `unknown`.
+        isolated_sends: Also forbid interleaved sends of different transactions, which Kafka allows.
     """
 
     final_polls: bool | None = None
@@ -86,7 +87,7 @@ class KafkaLog(Workload):
         follow_consumers(logs, findings)
         note_cycles(logs, findings, self.isolated_sends)
         passed, unseen = logs.unpolled()
-        excused = self._missing(logs, passed, unseen, findings)
+        excused = self._note_missing(logs, passed, unseen, findings)
         if findings:
             return findings.verdict()
         if not logs.polled:
@@ -94,7 +95,7 @@ class KafkaLog(Workload):
         if excused:
             send, key, message = excused[0]
             maybe = f"and {ended(logs.excuse)} may have polled it" if logs.excuse is not None else ""
-            return self._unknown(f"{_passed(logs, send, key, message)}, {maybe} ({counted(len(excused), 'message')} like this)")
+            return self._unknown(f"{_describe_lost(logs, send, key, message)}, {maybe} ({counted(len(excused), 'message')} like this)")
         if unseen and self.final_polls is None:
             send, key, message = logs.message_at(unseen[0])
             what = f"{named(key, message)}, sent by {ended(send)}, was never polled ({counted(len(unseen), 'message')} like this)"
@@ -102,25 +103,25 @@ class KafkaLog(Workload):
         besides = f"; {counted(len(unseen), 'acknowledged message')} not polled" if unseen else ""
         return self._valid(f"{counted(logs.polled, 'poll')} in the order of {counted(len(logs.by_key), 'log')}{besides}")
 
-    def _missing(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
-        """Note what was lost; gives what may have been polled by somebody whose operation has no known outcome."""
+    def _note_missing(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
+        """Record lost and unseen messages.  Return the missing messages that a poll of unknown outcome may have consumed."""
         excused: list[Sent] = []
         for send, key, message in map(logs.message_at, passed):
             if logs.excuse is None or self.final_polls or logs.by_key[key].passed_over(message[0]):
                 later = logs.poller(key, logs.by_key[key].highest) if findings.wants("lost-write") else []
-                findings.note("lost-write", partial(_passed, logs, send, key, message), send, *later)
+                findings.note("lost-write", partial(_describe_lost, logs, send, key, message), send, *later)
             else:
                 excused.append((send, key, message))
         if self.final_polls:
             for send, key, message in map(logs.message_at, unseen):
-                findings.note("unseen", partial(_unseen, send, key, message), send)
+                findings.note("unseen", partial(_describe_unseen, send, key, message), send)
         return excused
 
 
-def _passed(logs: Logs, send: Operation, key: Value, message: Message) -> str:
+def _describe_lost(logs: Logs, send: Operation, key: Value, message: Message) -> str:
     highest = named(key, logs.by_key[key].highest)
     return f"{named(key, message)}, sent by {ended(send)}, was polled by nobody, though {highest} was"
 
 
-def _unseen(send: Operation, key: Value, message: Message) -> str:
+def _describe_unseen(send: Operation, key: Value, message: Message) -> str:
     return f"{named(key, message)} sent by {ended(send)} was never polled"

@@ -1,23 +1,18 @@
-"""Transactions that would each have to come before the next, in a circle: Adya's G0 and G1c, as Jepsen looks for them in logs.
+"""Find G0 and G1c cycles among Kafka transactions, as Jepsen does.
 
-==== =================================================================================================
-wr   from who sent a message to everybody who polled it
-ww   from who sent a message to who sent the next one of that log; only if sends are to be isolated
-==== =================================================================================================
+A `wr` edge leads from a message's sender to each operation that polled it.  With `isolated_sends`, a `ww` edge leads to the sender of the
+next message in the log.  G1c is a cycle with a `wr` edge, and G0 has only `ww` edges.  The suffixes `-process` and `-realtime` mark cycles
+that need those orders.  The `isolation` package provides the graph, the search and the explanations.
 
-G1c is a cycle that has a `wr` edge, G0 one of `ww` edges only; each with `-process` if it needs the order of a process as well, with
-`-realtime` if it needs that of real time.  The graph, the search and the words are those of `isolation`.
+Kafka forbids cycles without `ww` edges.  A message is polled after its sender commits and before the poller does, so `wr` edges always lead
+forward in time.  Kafka allows cycles with `ww` edges, because transactions write as they run.  Jepsen's `--ww-deps` shows such cycles but
+does not count them as errors.  Here `ww` edges are added only if the user wants them to be errors.
 
-**Which of them Kafka forbids.**  Whoever polls a message does so after the transaction that sent it has committed, and before its own
-does.  So `wr` edges lead forward in time, as both orders do, and no cycle of these can be.  With `ww` edges it can: transactions write
-as they go, so that each of two may be the first in one log.  That is why Jepsen, asked for `ww` edges (`--ww-deps`), shows cycles and
-calls none of them an error.  Here `ww` edges are drawn only for who says that cycles of them are errors.
+If no operation both polls and sends, the search without `ww` edges is skipped.  Any cycle would contain a poll that completed before the
+send began, which is already reported as `unexpected`.
 
-The same argument shows where there is nothing to look for.  If no operation both polls and sends, a cycle without `ww` edges passes
-through a poll that had ended before what it shows was sent, and that is `unexpected` already.
-
-What polls of unknown outcome showed counts as what others showed.  A message that several sends may have sent orders nothing; nor do
-offsets of which one has two values.  Cost: linear in what was sent and polled.
+Polls of unknown outcome count like other polls.  A message with several possible senders adds no edge, and inconsistent offsets or
+duplicates disable the `ww` edges.  Cost: linear in the messages sent and polled.
 """
 
 from __future__ import annotations
@@ -40,11 +35,11 @@ from .messages import Polled, Sending
 __all__ = ["CYCLES", "note_cycles"]
 
 CYCLES = ("G0", "G1c", "G0-process", "G1c-process", "G0-realtime", "G1c-realtime")
-"""The kinds there are, the gravest first."""
+"""The kinds of cycle, most severe first."""
 
 
 def note_cycles(logs: Logs, findings: Findings, isolated_sends: bool) -> None:
-    """Note one cycle of each kind, but for those that follow from others."""
+    """Record one cycle of each kind, except kinds that are implied by one already found."""
     if not isolated_sends and not logs.mixed:
         return
     graph = _Transactions(logs)
@@ -54,13 +49,13 @@ def note_cycles(logs: Logs, findings: Findings, isolated_sends: bool) -> None:
         return
     by_id = {one.id: one for one in graph.operations}
     for kind, cycle in cycles(graph.dependencies, [one.process for one in graph.operations]):
-        told = in_words(kind, cycle, graph.operations, graph.why)
-        involved = [by_id[number] for number in told.operations]
-        findings.note(kind, partial(summary, told), *involved, lines=(*graph.legend(involved), *told.lines))
+        anomaly = in_words(kind, cycle, graph.operations, graph.why)
+        involved = [by_id[number] for number in anomaly.operations]
+        findings.note(kind, partial(summary, anomaly), *involved, lines=(*graph.legend(involved), *anomaly.lines))
 
 
 class _Transactions:
-    """All operations that sent or polled and did not fail, with `wr` edges between them."""
+    """The dependency graph of all sending or polling operations that did not fail.  It starts with the `wr` edges."""
 
     def __init__(self, logs: Logs) -> None:
         self._logs = logs
@@ -94,16 +89,16 @@ class _Transactions:
                     last = sender
 
     def why(self, source: int, target: int, kind: int) -> Why:
-        """Why there is an edge between two of them."""
+        """Explain the edge from `source` to `target`."""
         one, other = (f"T{self.operations[place].id}" for place in (source, target))
         if kind == WR:
             key, value = next((key, value) for key, value, sender in self._polled(self.operations[target]) if sender == source)
             return Why(f"{one} sent {shown(value)} to {shown(key)} before {other} polled it", shown(key))
-        key, value, later = next(self._followed(source, target))
+        key, value, later = next(self._adjacent_sends(source, target))
         return Why(f"{one} sent {shown(value)} to {shown(key)} before {other} sent {shown(later)}", shown(key))
 
     def legend(self, operations: Sequence[Operation]) -> Iterator[str]:
-        """A line on each transaction: `T3 (c1, event 8): send 1 to k, poll l = [2 3] -> ok`."""
+        """Yield one line per transaction, such as `T3 (c1, event 8): send 1 to k, poll l = [2 3] -> ok`."""
         for operation, place in zip(operations, in_history(operations), strict=True):
             did = [f"send {shown(value)} to {shown(key)}" for key, _offset, value in self._sends.get(operation.id, ())]
             for key, messages in self._polls.get(operation.id, ()):
@@ -111,15 +106,15 @@ class _Transactions:
             yield introduced(named(operation, place), operation, did)
 
     def _polled(self, one: Operation) -> Iterator[tuple[Value, Value, int]]:
-        """What a transaction polled of which it is known who sent it: key, value and sender."""
+        """Yield (key, value, sender) for each polled message whose sender is known."""
         for key, messages in self._polls.get(one.id, ()):
             for _offset, value in messages:
                 sender = self._sender(key, value)
                 if sender is not None:
                     yield key, value, sender
 
-    def _followed(self, source: int, target: int) -> Iterator[tuple[Value, Value, Value]]:
-        """The keys in which the target's message is the next after one of the source, with the two values."""
+    def _adjacent_sends(self, source: int, target: int) -> Iterator[tuple[Value, Value, Value]]:
+        """Yield (key, value, next value) wherever a message of `target` directly follows one of `source`."""
         for key, offset, value in self._sends[self.operations[source].id]:
             log = self._logs.by_key[key]
             place = log.place((offset, value))
@@ -131,6 +126,6 @@ class _Transactions:
                 yield key, value, later
 
     def _sender(self, key: Value, value: Value) -> int | None:
-        """Who sent this, if only one can have."""
+        """Return the node that sent `value`, or None if there is not exactly one candidate."""
         sender = self._logs.by_key[key].sender(value)
         return None if sender is None else self._places[sender.id]
