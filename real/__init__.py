@@ -1,4 +1,8 @@
-"""The same programs for real: operating-system processes, sockets, files and signals behind the Host protocol of `sim`."""
+"""Run a scenario's programs unchanged on real processes, sockets and files, behind the simulator's `Host` protocol.
+
+A real run uses the same schedules, faults and checkers as a simulated run, so it tests how faithful the simulation is.  Start with
+`run.py`.
+"""
 
 import os
 
@@ -6,5 +10,5 @@ assert __name__.startswith("killpoint."), (
     f"import this package as killpoint.real, not as {__name__}: a bare import makes a second copy of every class"
 )
 
-# In a clone this folder is reached through a link; debuggers know its files by the path that people open.
+# A source checkout reaches this folder through a symlink.  Resolve it so that debugger breakpoints match.
 __path__[:] = map(os.path.realpath, __path__)

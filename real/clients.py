@@ -1,4 +1,4 @@
-"""Clients of a real run: tasks of the supervisor, so that all operations are written down by one clock."""
+"""The clients of a real run.  They are tasks in the supervisor, so one clock times all operations."""
 
 from __future__ import annotations
 
@@ -19,22 +19,25 @@ __all__ = ["Desk", "OwnLine"]
 
 
 class OwnLine:
-    """The line of a host that lives in the supervisor."""
+    """The control channel of a host that runs inside the supervisor."""
 
     def __init__(self, name: str, diary: Diary) -> None:
         self._name = name
         self._diary = diary
 
     def tell(self, happening: Happening) -> None:
-        """Write it down."""
+        """Record an event in the event log."""
         self._diary.happened(self._name, 1, happening)
 
     def cross(self, *_: str) -> None:
-        """No fault waits for clients."""
+        """Do nothing, because clients have no injection points."""
 
 
 class Desk:
-    """Where one client's operations are begun.  `now` says how long the run has lasted, `number` counts operations of all clients."""
+    """Runs one client's operations and records them.
+
+    `now()` returns the seconds since the run began.  `number()` returns the next operation id, shared by all clients.
+    """
 
     def __init__(self, client: RealClient, scenario: Scenario, diary: Diary, now: Callable[[], float], number: Callable[[], int]) -> None:
         self.client = client
@@ -49,11 +52,11 @@ class Desk:
         self._process = client.name
 
     def reserve(self) -> None:
-        """An operation is about to be called."""
+        """Mark the client as busy before its operation starts."""
         self.idle = trio.Event()
 
     async def call(self, spec: OperationSpec, action: Call) -> None:
-        """Carry out the operation that the client was reserved for."""
+        """Run an operation and record its invocation and completion.  Call `reserve` first."""
         values = tuple(action.arguments[name] for name in spec.arguments)
         argument = None if not values else values[0] if len(values) == 1 else values
         encode_recorded(argument, f"operation {spec.name} is called with", "draw a tuple (of a strategy: .map(tuple))")
@@ -67,7 +70,7 @@ class Desk:
             encode_recorded(result, f"operation {spec.name} returned", "return a tuple")
         except trio.Cancelled:
             raise  # the run is over
-        except BaseException as raised:  # noqa: BLE001  # of the operation's code; as a crash of its host it is a verdict
+        except BaseException as raised:  # noqa: BLE001  # a bug in the operation counts as a host crash
             self._diary.write(self._now(), "crash", self.client.name, crash_detail(raised))
             self.dead = True
             self.idle.set()

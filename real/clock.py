@@ -1,8 +1,7 @@
-"""The wall clock of a real host, which a fault may set wrong.
+"""The wall clock of a real host, which a fault can skew.
 
-No process can have a system clock of its own, so the functions by which Python tells the date are replaced in it, as they are for
-simulated hosts; other processes, and C libraries that ask the operating system themselves, have the right time.  The monotonic clock is
-never touched.  Until a fault strikes nothing is replaced.
+A process cannot have its own system clock, so Python's wall-clock functions are patched, as they are for simulated hosts.  Child processes
+and C libraries still see the true time.  The monotonic clock is unchanged.  Nothing is patched until a fault sets an offset.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ __all__ = ["MachineClock", "WallClock"]
 
 
 class WallClock:
-    """The clock of the process that this runs in; `offset` is how many seconds it is ahead."""
+    """The wall clock of the current process, which is `offset` seconds ahead of the true time."""
 
     def __init__(self) -> None:
         self.offset = 0.0
@@ -25,11 +24,11 @@ class WallClock:
         self._replaced = False
 
     def set(self, offset: float) -> None:
-        """Let it be so many seconds ahead from now on."""
+        """Set the offset in seconds.  The first nonzero offset patches the time functions."""
         self.offset = offset
         if offset and not self._replaced:
             self._replaced = True
-            here = _Here(self)
+            here = _CurrentMachine(self)
             replaced = wall_clock(lambda: here)
             self._true = replaced[0].real  # type: ignore[union-attr]  # the first is `time.time`
             for function in replaced:
@@ -38,27 +37,27 @@ class WallClock:
             self._kept = replaced
 
     def wall(self) -> float:
-        """Seconds since 1970."""
+        """Return the skewed time in seconds since the Unix epoch."""
         return float(self._true()) + self.offset
 
     def nanoseconds(self, _clock: str, seconds: float) -> int:
-        """Convert a reading of a clock."""
+        """Convert a clock reading from seconds to nanoseconds."""
         return round(seconds * 1_000_000_000)
 
     def other(self, real: Callable[[int], Any], clock: int, _units: int = 1, *, processor: bool = False) -> Any:  # noqa: ARG002
-        """What any other clock of the operating system says."""
+        """Read any other operating-system clock, without skew."""
         return real(clock)
 
 
-class _Here:
-    """What the replaced functions ask for: a machine with a clock."""
+class _CurrentMachine:
+    """A stand-in for the current machine, from which the patched functions get the clock."""
 
     def __init__(self, clock: WallClock) -> None:
         self.clock = clock
 
 
 class MachineClock:
-    """The clock of a host as its supervisor sees it: `changed` is called whenever its offset is."""
+    """The supervisor's view of a host's clock.  Setting `offset` calls `changed`."""
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self._offset = 0.0
@@ -66,7 +65,7 @@ class MachineClock:
 
     @property
     def offset(self) -> float:
-        """How many seconds it is ahead."""
+        """The number of seconds by which the clock is ahead."""
         return self._offset
 
     @offset.setter

@@ -1,10 +1,10 @@
-"""The line from a host's process to its supervisor: what happened, when, and which boundaries are crossed.
+"""The channel on which a host's process reports events and injection points to the supervisor.
 
-What happened is written with one system call before the program goes on, so a kill a moment later takes nothing of it.  Times are of
-the system's monotonic clock, which all processes of a machine share; the supervisor orders by them.
+Each event is written before the program continues, so a later kill cannot lose it.  Timestamps come from the monotonic clock, which all
+processes on a machine share.  The supervisor sorts by them.
 
-A boundary costs nothing while no fault waits for it: one look into an empty set.  If one does, the whole process stands still until the
-supervisor has struck, so that a kill lands exactly there.
+An injection point (boundary) costs one emptiness test while no fault is armed.  If a fault is armed for it, the whole process blocks until
+the supervisor has injected the fault, so a kill lands exactly there.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from .wire import frame
 __all__ = ["Crossing", "Happening", "Key", "Line", "ProcessLine", "crash_detail", "happening"]
 
 Key: TypeAlias = tuple[str, int, int]
-"""What a message is known by in all processes: its sender, the sender's incarnation, and which of its sends it was."""
+"""A message's identity across processes: sender, sender's incarnation and send count."""
 
 
 class Happening(msgspec.Struct, frozen=True):
-    """Something that happened in a process, at a time of its monotonic clock (seconds).
+    """An event in a process.  `time` is in seconds on the monotonic clock.
 
-    `key` names it, for others to name as their `cause`.
+    Other events refer to this one by putting its `key` in their `cause`.
     """
 
     time: float
@@ -42,56 +42,56 @@ class Happening(msgspec.Struct, frozen=True):
 
 
 class Crossing(msgspec.Struct, frozen=True):
-    """A process stands at a boundary, which has these names, and waits for an answer of one byte."""
+    """A report that the process is blocked at an injection point with these names, waiting for a one-byte reply."""
 
     boundaries: tuple[str, ...]
 
 
 class Line(Protocol):
-    """Where a host says what happens in it."""
+    """The channel on which a host reports its events."""
 
     def tell(self, happening: Happening) -> None:
-        """It happened."""
+        """Report an event."""
         ...
 
     def cross(self, *boundaries: str) -> None:
-        """The host crosses a boundary, and goes on once no fault wants to strike there."""
+        """Report an injection point, and return after any fault armed for it has been injected."""
         ...
 
 
 class ProcessLine:
-    """The line of a process, over a socket that blocks."""
+    """A process's control channel over a blocking socket."""
 
     def __init__(self, supervisor: socket) -> None:
         self.armed: frozenset[str] = frozenset()
-        """Boundaries that faults wait for."""
+        """The injection points for which a fault is armed."""
         self._supervisor = supervisor
 
     def tell(self, happening: Happening) -> None:
-        """Say what happened."""
+        """Send an event to the supervisor."""
         self._write(happening)
 
     def cross(self, *boundaries: str) -> None:
-        """Stand still here, if a fault waits for this."""
+        """If a fault is armed for one of `boundaries`, block until the supervisor replies."""
         if self.armed and not self.armed.isdisjoint(boundaries):
             self._write(Crossing(boundaries))
             if not self._supervisor.recv(1):
-                os._exit(1)  # nobody is there any more
+                os._exit(1)  # the supervisor has exited
 
     def _write(self, value: object) -> None:
         try:
             self._supervisor.sendall(frame(value))
-        except OSError:  # the supervisor has gone, and the run with it
+        except OSError:  # the supervisor has exited, so the run is over
             os._exit(1)
 
 
 def happening(kind: str, detail: Mapping[str, Value], key: Key | None = None, cause: Key | None = None) -> Happening:
-    """Something that happens now."""
+    """Return an event stamped with the current time."""
     return Happening(time.monotonic(), kind, detail, key, cause)
 
 
 def crash_detail(error: BaseException) -> Mapping[str, Value]:
-    """What a crash is, as the simulator tells of it."""
+    """Describe an uncaught exception in the format of the simulator's crash events."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     frame = authored(error)
@@ -99,6 +99,6 @@ def crash_detail(error: BaseException) -> Mapping[str, Value]:
     try:
         message = str(error)
         lines = "".join(traceback.format_exception(error)).splitlines()
-    except Exception:  # noqa: BLE001  # of the program
+    except Exception:  # noqa: BLE001  # the program's `__str__` may raise
         message, lines = f"a {type(error).__name__} whose text cannot be made", []
     return {"error": type(error).__name__, "message": message, "where": where, "traceback": tuple(lines)}

@@ -1,4 +1,4 @@
-"""What a supervisor tells the processes of its hosts."""
+"""The messages that the supervisor sends to host processes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ __all__ = ["Armed", "Conditions", "Cuts", "Go", "Setup", "Told"]
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """What to be: the first order.  `version` is one of the scenario's, empty for the first."""
+    """The first message, which names the program to load.  `version` is one of the scenario's versions, or "" for the initial one."""
 
     scenario: str
     mutant: str | None
@@ -21,30 +21,29 @@ class Setup(msgspec.Struct, frozen=True):
 
 
 class Go(msgspec.Struct, frozen=True):
-    """Begin the program."""
+    """The command to start the program."""
 
 
 class Cuts(msgspec.Struct, frozen=True):
-    """The links, (from, to), that nothing passes from now on."""
+    """The directed links (from, to) that are now cut."""
 
     links: frozenset[tuple[str, str]]
 
 
 class Conditions(msgspec.Struct, frozen=True):
-    """What the machine is like from now on: bytes that its programs may use (None: any number), and how many seconds its wall clock is
-    ahead."""
+    """The machine's current memory limit in bytes (None for no limit) and wall-clock offset in seconds."""
 
     memory_limit: int | None
     clock_offset: float
 
 
 class Armed(msgspec.Struct, frozen=True):
-    """The boundaries that faults wait for from now on."""
+    """The injection points for which faults are now armed."""
 
     boundaries: frozenset[str]
 
 
 class Told(msgspec.Struct, frozen=True):
-    """A message from outside the world."""
+    """A message for the program from outside the system under test."""
 
     body: Any

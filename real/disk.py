@@ -1,8 +1,7 @@
-"""A real folder behind the Disk protocol.
+"""The `Disk` protocol over a real folder.
 
-Operations are system calls, made at once, but for syncing, which takes milliseconds: it happens in a thread, so that the host's other
-tasks go on, as they do in the simulation.  Directories are made when a file is put into them, since in a simulated disk they exist as
-soon as there is one.
+Operations are blocking system calls, except that syncs run in a thread.  A sync takes milliseconds, and the host's other tasks must keep
+running as they do in the simulator.  As on a simulated disk, a directory exists only while it contains a file.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ __all__ = ["RealDisk"]
 
 
 class RealDisk:
-    """Files below `root`.  `cross` is called before each operation, with its boundaries."""
+    """A disk whose files are under `root`.  `cross` is called with the injection points of each operation before it runs."""
 
     def __init__(self, root: Path, cross: Callable[..., None]) -> None:
         self._root = root
@@ -36,17 +35,17 @@ class RealDisk:
         return self._root / inside
 
     async def read(self, path: str) -> bytes:
-        """The whole content."""
+        """Return the contents of a file."""
         return (await self._begin("read", path)).read_bytes()
 
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
-        """Overwrite from `offset` on."""
+        """Write `data` at `offset`, creating the file if needed."""
         if offset < 0:
             raise ValueError(f"file {path!r} has nothing at offset {offset}: files begin at 0")
         self._put(await self._begin("write", path), os.O_WRONLY | os.O_CREAT, data, offset)
 
     async def append(self, path: str, data: bytes) -> None:
-        """Write at the end."""
+        """Append `data` to a file, creating it if needed."""
         self._put(await self._begin("append", path), os.O_WRONLY | os.O_CREAT | os.O_APPEND, data, None)
 
     def _put(self, file: Path, flags: int, data: bytes, offset: int | None) -> None:
@@ -61,17 +60,17 @@ class RealDisk:
             os.close(descriptor)
 
     async def truncate(self, path: str, size: int) -> None:
-        """Cut or extend."""
+        """Shrink or extend a file to `size` bytes."""
         if size < 0:
             raise ValueError(f"file {path!r} cannot be cut to {size} bytes")
         os.truncate(await self._begin("truncate", path), size)
 
     async def fsync(self, path: str) -> None:
-        """Make content durable."""
+        """Make a file's contents durable."""
         await trio.to_thread.run_sync(_sync, await self._begin("fsync", path))
 
     async def fsync_directory(self, path: str = "") -> None:
-        """Make names durable, that of the directory too."""
+        """Make the entries of a directory and of all its ancestors durable."""
         folder = await self._begin("fsync_directory", path)
         while not folder.is_dir():
             folder = folder.parent
@@ -82,7 +81,7 @@ class RealDisk:
             folder = folder.parent
 
     async def rename(self, source: str, target: str) -> None:
-        """Atomically rename."""
+        """Rename a file atomically, replacing `target` if it exists."""
         begun = await self._begin("rename", source)
         end = self._path(target)
         if not begun.is_file():
@@ -92,23 +91,23 @@ class RealDisk:
         self._tidy(begun.parent)
 
     async def remove(self, path: str) -> None:
-        """Remove the name."""
+        """Remove a file."""
         file = await self._begin("remove", path)
         file.unlink()
         self._tidy(file.parent)
 
     def _tidy(self, folder: Path) -> None:
-        """Directories without a file below are not there, as in a simulated disk."""
+        """Remove `folder` and its ancestors while they are empty, to match a simulated disk."""
         while folder != self._root and not any(folder.iterdir()):
             folder.rmdir()
             folder = folder.parent
 
     async def exists(self, path: str) -> bool:
-        """True if there is such a file."""
+        """Return True if `path` is a file."""
         return (await self._begin("exists", path)).is_file()
 
     async def list(self, path: str = "") -> Sequence[str]:
-        """The names in a directory, sorted."""
+        """Return the sorted names in a directory, or [] if it does not exist."""
         folder = await self._begin("list", path)
         return sorted(entry.name for entry in folder.iterdir()) if folder.is_dir() else []
 

@@ -1,4 +1,4 @@
-"""The disk of a real host as faults see it: the files in its folder, which can be damaged behind the back of its program."""
+"""Direct access to a real host's files, for faults that corrupt them."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ __all__ = ["RealImage"]
 
 
 class RealImage:
-    """What `sim.disk.DiskImage` has for faults that damage files, over a folder.  What is changed is changed for a running program, too."""
+    """The file-corruption methods of the simulator's `DiskImage`, applied to a folder.  A running program sees the changes."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
 
     def files(self) -> dict[str, int]:
-        """Every name with the size of its file in bytes, sorted."""
+        """Return the size in bytes of every file, sorted by path."""
         found = {path.relative_to(self._root).as_posix(): path.stat().st_size for path in self._root.rglob("*") if path.is_file()}
         return dict(sorted(found.items()))
 
     def flip_bit(self, path: str, bit: int) -> None:
-        """Flip a bit of a file."""
+        """Flip one bit of a file, counted from the start of the file."""
         with (self._root / path).open("r+b", buffering=0) as file:
             file.seek(bit // 8)
             byte = file.read(1)
@@ -27,6 +27,6 @@ class RealImage:
             file.write(bytes([byte[0] ^ 1 << bit % 8]))
 
     def cut(self, path: str, size: int) -> None:
-        """Let a file end after so many bytes."""
+        """Truncate a file to `size` bytes."""
         with (self._root / path).open("r+b") as file:
             file.truncate(size)

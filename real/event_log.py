@@ -1,7 +1,7 @@
-"""The diary: what happened in a real run, put in order when it is over.
+"""The event log of a real run, which is sorted when the run ends.
 
-News of processes arrive as they please, so what is written down carries the time at which it happened, and order is made in the end:
-by time, then by arrival.  Until then everything is known by its number of arrival.
+Reports from processes arrive out of order, so each entry carries the time of its event.  The final order is by time and then by arrival.
+Until then, entries are identified by arrival number.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class _Entry(msgspec.Struct, frozen=True):
 
 
 class Diary:
-    """Everything of one run.  `began` is the moment, on the monotonic clock, from which times are counted."""
+    """The event log of one run.  Times count from `began`, a reading of the monotonic clock."""
 
     def __init__(self) -> None:
         self.began = 0.0
@@ -47,9 +47,9 @@ class Diary:
         cause: int | Key | None = None,
         event: Event | None = None,
     ) -> int:
-        """Something happened at a time (seconds since the beginning); its number.
+        """Append an entry and return its arrival number.  `time` is in seconds since the run began.
 
-        Without an `event` of its own it is an incident.
+        Without an `event`, the entry becomes an `Incident`.  Sends, deliveries and drops appear only in the trace.
         """
         number = len(self._entries) + 1
         if event is None and kind not in _TRACED_ONLY:
@@ -58,12 +58,12 @@ class Diary:
         return number
 
     def amend(self, number: int, more: Mapping[str, Value]) -> None:
-        """Add to what the trace says of what has this number; the event stays as it is."""
+        """Add details to the trace entry with this arrival number.  The event that properties see is unchanged."""
         entry = self._entries[number - 1]
         self._entries[number - 1] = msgspec.structs.replace(entry, detail={**entry.detail, **more})
 
     def happened(self, host: str, incarnation: int, happening: Happening) -> None:
-        """Something happened in a process."""
+        """Append an event that a host reported."""
         time = happening.time - self.began
         detail = happening.detail
         event = Observe(0, 0.0, host, incarnation, detail) if happening.kind == "observe" else None
@@ -75,14 +75,14 @@ class Diary:
             self._keys[happening.key] = number
 
     def counts(self) -> dict[str, int]:
-        """How many of each kind there are."""
+        """Return the number of entries of each kind."""
         found: dict[str, int] = {}
         for entry in self._entries:
             found[entry.kind] = found.get(entry.kind, 0) + 1
         return found
 
     def in_order(self) -> tuple[tuple[Event, ...], tuple[TraceEvent, ...], dict[int, int]]:
-        """The events for properties, the full trace, and for each number of arrival its index in both."""
+        """Return the sorted events for properties, the full trace, and a map from arrival number to final index."""
         entries = sorted(self._entries, key=lambda entry: (entry.time, entry.number))
         indices = {entry.number: index for index, entry in enumerate(entries, 1)}
         events, trace = [], []

@@ -1,7 +1,7 @@
-"""The Host protocol for real: messages over the transport, a folder for a disk, the system's clock.
+"""The `Host` protocol over a TCP transport, a folder and the system clock.
 
-What programs may rely on is what the simulator gives them: sending does not block, bodies are immutable, a reply goes to its request,
-every disk operation is a checkpoint.
+Programs get the simulator's guarantees: sending does not block, bodies are immutable, a reply reaches its request, and every disk operation
+is a trio checkpoint.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ __all__ = ["Identity", "Parcel", "RealClient", "RealHost"]
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """Who a host is: what it is told when it starts.
+    """The configuration that a host receives at startup.
 
-    `ports` and `addresses` are those of all hosts, by name; `root` is the folder that is its disk.
+    `ports` and `addresses` cover all hosts, by name.  `root` is the folder that serves as this host's disk.
     """
 
     name: str
@@ -44,7 +44,7 @@ class Identity(msgspec.Struct, frozen=True):
 
 
 class Parcel(msgspec.Struct, frozen=True):
-    """What travels between hosts: a message of some form, by which key its sending is known, and when that was."""
+    """A message on the wire: its form (plain, request or reply), request number, body, send key and send time."""
 
     form: int
     request: int
@@ -54,7 +54,7 @@ class Parcel(msgspec.Struct, frozen=True):
 
 
 class RealMessage:
-    """A message as its receiver sees it."""
+    """A received message."""
 
     def __init__(self, host: RealHost, sender: str, parcel: Parcel) -> None:
         self._host = host
@@ -63,7 +63,7 @@ class RealMessage:
         self.body: Value = parcel.body
 
     def reply(self, body: Value) -> None:
-        """Answer a request; a plain message is answered plainly."""
+        """Send a reply.  The reply to a plain message is also a plain message."""
         if self._parcel.form == REQUEST:
             self._host.transmit(self.sender, body, REPLY, self._parcel.request)
         else:
@@ -71,7 +71,7 @@ class RealMessage:
 
 
 class _Waiting:
-    """A request that has not been answered yet."""
+    """A request that is waiting for its reply."""
 
     def __init__(self) -> None:
         self.answered = trio.Event()
@@ -79,7 +79,7 @@ class _Waiting:
 
 
 class RealHost:
-    """One incarnation of a host."""
+    """One incarnation of a host in a real run."""
 
     def __init__(self, identity: Identity, line: Line) -> None:
         self.name = identity.name
@@ -107,20 +107,20 @@ class RealHost:
 
     @property
     def random(self) -> Random:
-        """Entropy of this incarnation; what it is used for depends on the order of things, which no seed decides here."""
+        """This incarnation's seeded random generator.  Real runs are still not reproducible, because event order varies."""
         return self._random
 
     # -- messages ---------------------------------------------------------------------------------
 
     def send(self, to: str, body: Value) -> None:
-        """Send a plain message; see the Host protocol."""
+        """Send a message without waiting for a reply."""
         self.transmit(to, body, PLAIN, 0)
 
     def transmit(self, to: str, body: Value, form: int, request: int) -> None:
-        """Hand a message of any form to the transport."""
+        """Report a send to the supervisor and pass the message to the transport."""
         if to not in self.transport.hosts:
             raise UnknownHost(f"{self.name} sends to {to!r}, but this run has only {', '.join(self.transport.hosts)}")
-        encode(body, self.name, to)  # it says what cannot be sent
+        encode(body, self.name, to)  # raises if the body cannot be sent
         self._line.cross("send")
         self._sends += 1
         key = self.name, self.incarnation, self._sends
@@ -129,15 +129,15 @@ class RealHost:
         self.transport.send(to, Parcel(form, request, body, key, sending.time))
 
     def tell(self, body: Value) -> None:
-        """A message from nobody, as the supervisor sends it."""
+        """Deliver a message from the supervisor.  Its sender is "world"."""
         self._put.send_nowait(RealMessage(self, "world", Parcel(PLAIN, 0, body, ("world", 0, 0), 0.0)))
 
     async def receive(self) -> RealMessage:
-        """The next message; see the Host protocol."""
+        """Wait for the next message and return it."""
         return await self._inbox.receive()
 
     async def request(self, to: str, body: Value, *, timeout: float) -> Value:
-        """Send and wait for the reply; see the Host protocol."""
+        """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
         self._requests += 1
         number = self._requests
         waiting = self._replies[number] = _Waiting()
@@ -164,23 +164,23 @@ class RealHost:
     def _lost(self, sender: str, to: str, parcel: Parcel, why: str) -> None:
         self._line.tell(happening("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
 
-    # -- telling the world ------------------------------------------------------------------------
+    # -- reporting to the supervisor --------------------------------------------------------------
 
     def observe(self, **values: Value) -> None:
-        """Tell the world something of this host; see the Host protocol."""
-        encode_observed(values, self.name)  # it says what cannot be observed
+        """Report named values of this host's state to the supervisor."""
+        encode_observed(values, self.name)  # raises if a value cannot be recorded
         self._line.tell(happening("observe", values))
 
     def sometimes(self, name: str, condition: object = True) -> None:
-        """Do nothing: conditions are counted over many simulated runs."""
+        """Do nothing.  These conditions are counted only in simulated runs."""
 
     async def killpoint(self, name: str) -> None:
-        """A place at which a fault may strike; see the Host protocol."""
+        """Mark an injection point, at which an armed fault is injected."""
         self._line.cross(name)
 
 
 class RealClient(RealHost):
-    """The host that operations run on; see `sim.scenario.Client`."""
+    """The host on which a client's operations run.  See `sim.scenario.Client`."""
 
     def __init__(self, identity: Identity, line: Line) -> None:
         super().__init__(identity, line)
@@ -189,5 +189,5 @@ class RealClient(RealHost):
         self._seed = identity.seed
 
     def begin(self, time: float) -> None:
-        """An operation begins, at this many seconds since the beginning of the run."""
+        """Reseed the random generator for an operation that starts `time` seconds into the run."""
         self._random = Random(keyed_integer(self._seed, "operation", self.name, time))

@@ -1,4 +1,4 @@
-"""Which links are cut, as one process knows it, and waiting until they are not."""
+"""One process's view of which network links are cut."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ __all__ = ["Gate"]
 
 
 class Gate:
-    """The directed links, (from, to), that nothing passes now."""
+    """The set of directed links (from, to) that are cut, with a way to wait until they heal."""
 
     def __init__(self) -> None:
         self.cuts: frozenset[tuple[str, str]] = frozenset()
         self._changed = trio.Event()
 
     def set(self, cuts: frozenset[tuple[str, str]]) -> None:
-        """Other links are cut from now on."""
+        """Replace the set of cut links and wake the waiting tasks."""
         self.cuts = cuts
         changed, self._changed = self._changed, trio.Event()
         changed.set()
 
     def is_cut(self, sender: str, to: str) -> bool:
-        """True while nothing passes from `sender` to `to`."""
+        """Return True if the link from `sender` to `to` is cut."""
         return (sender, to) in self.cuts
 
     async def opened(self, *links: tuple[str, str]) -> None:

@@ -1,7 +1,7 @@
-"""A host of a real run, as its supervisor sees it: one operating-system process at a time.
+"""The supervisor's handle on one host of a real run, which has at most one process at a time.
 
-A process is `down`, `starting` (the interpreter loads; nobody counts on it yet), or `up`.  What a killed process still said is read
-before the next one is begun, and a kill is complete when `kill` returns: what the history says after it came after it.
+A host is `down`, `starting` (loading its program) or `up`.  All reports of a killed process are read before the next process starts.
+`kill` returns only after the process has died, so later events in the history really are later.
 """
 
 from __future__ import annotations
@@ -34,21 +34,18 @@ from .wire import Frames, frame
 __all__ = ["RealMachine"]
 
 OUTPUT = "output.txt"
-"""What a host printed, all incarnations after each other, beside the folder that is its disk."""
+"""The file, next to a host's disk folder, that collects the stdout and stderr of all its incarnations."""
 
-GOING = 0.2
-"""Seconds that a process may take to end after it has closed its line."""
+EXIT_TIMEOUT = 0.2
+"""The seconds that a process may take to exit after closing its control channel."""
 
 
 class RealMachine:
-    """One host.  `folder` holds its disk and its output; `setup` makes what the next incarnation is told.
-
-    `heard` is called with everything that its process says, `stood` when it stands at a boundary, `ended` when its stream has ended.
-    """
+    """One host.  `folder` holds its disk and output.  `setup` builds the first message for each new incarnation."""
 
     slow = 0.0
     disk_troubles = DiskTroubles()
-    """Always none that anybody made: a real disk has only its own."""
+    """Always empty, because disk errors cannot be injected into a real disk."""
 
     def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup]) -> None:
         self.name = name
@@ -58,41 +55,41 @@ class RealMachine:
         self.paused = False
         self.incarnation = 0
         self.version = ""
-        self.memory_limits = MemoryLimits(self._tell_conditions)
-        self.clock = MachineClock(self._tell_conditions)
+        self.memory_limits = MemoryLimits(self._send_conditions)
+        self.clock = MachineClock(self._send_conditions)
         self.disk = RealImage(folder / "disk")
         self.observed: dict[str, Value] = {}
         self.armed: dict[str, list[Armed]] = {}
         self.state = "down"
         self.silent = trio.Event()
-        """Set while everything that the last process said has been read."""
+        """Set once all reports of the last process have been read."""
         self.silent.set()
         self._setup = setup
         self._process: subprocess.Popen[bytes] | None = None
         self._orders: socket.socket | None = None
-        self._unsaid: list[object] = []
-        self._half = b""
+        self._outbox: list[object] = []
+        self._partial_frame = b""
         self._answers: socket.socket | None = None
 
     @property
     def alive(self) -> bool:
-        """True while its program runs, paused or not."""
+        """True while the program is running or paused."""
         return self.state == "up"
 
     @property
     def coming_up(self) -> bool:
-        """True while its process loads its program."""
+        """True while the process is loading its program."""
         return self.state == "starting"
 
     @property
     def running(self) -> bool:
-        """True while there is a process, whether its program has begun or not."""
+        """True while a process exists, even if its program has not started."""
         return self._orders is not None
 
-    # -- life and death ---------------------------------------------------------------------------
+    # -- starting and stopping --------------------------------------------------------------------
 
     def begin(self, cuts: frozenset[tuple[str, str]]) -> trio.socket.SocketType:
-        """Start a process; where what it says can be read."""
+        """Start a new process.  Return the socket on which it reports events."""
         self.incarnation += 1
         self.observed = {}
         self.paused = False
@@ -101,7 +98,7 @@ class RealMachine:
         news, up = socket.socketpair()
         self._orders, orders = socket.socketpair()
         self._orders.setblocking(False)
-        self._unsaid, self._half = [], b""
+        self._outbox, self._partial_frame = [], b""
         self._answers = news.dup()
         self.folder.mkdir(parents=True, exist_ok=True)
         with (self.folder / OUTPUT).open("ab") as output:
@@ -110,7 +107,7 @@ class RealMachine:
         orders.close()
         self.order(self._setup(self))
         self.cut(cuts)
-        self._tell_conditions()
+        self._send_conditions()
         self._rearm()
         return trio.socket.from_stdlib_socket(news)
 
@@ -128,26 +125,26 @@ class RealMachine:
 
     @property
     def waiting(self) -> bool:
-        """True while there is something that the process was not told yet."""
-        return self._orders is not None and bool(self._half or self._unsaid)
+        """True while messages for the process are still queued."""
+        return self._orders is not None and bool(self._partial_frame or self._outbox)
 
     async def listen(self, news: trio.socket.SocketType, heard: Callable[[Happening], None], stood: Callable[[Crossing], None]) -> None:
-        """Read what a process says until it is gone."""
+        """Read the process's reports until it exits.  Pass events to `heard` and hits on injection points to `stood`."""
         frames = Frames()
         with news:
             try:
                 while data := await news.recv(65536):
-                    for said in frames.feed(data):
-                        if isinstance(said, Crossing):
-                            stood(said)
+                    for report in frames.feed(data):
+                        if isinstance(report, Crossing):
+                            stood(report)
                         else:
-                            heard(said)
+                            heard(report)
             except ConnectionResetError:
-                pass  # killed with an order unread
+                pass  # the process was killed with a message unread
         self.silent.set()
 
     def kill(self) -> float:
-        """SIGKILL; returns when nothing of it runs any more, with that moment on the monotonic clock."""
+        """Send SIGKILL and wait for the process to die.  Return that time on the monotonic clock."""
         self._signal(signal.SIGKILL)
         assert self._process is not None
         self._process.wait()
@@ -155,13 +152,13 @@ class RealMachine:
         return time.monotonic()
 
     def reap(self) -> int | None:
-        """The exit status of a process that has ended by itself, once its stream has; None if it was killed from here."""
+        """Return the exit status of a process that closed its channel, or None if the supervisor had already killed it."""
         if self._orders is None:
             return None
         assert self._process is not None
         try:
-            # It has closed its line to us; whatever else it goes on with, to the run it is gone.
-            status = self._process.wait(timeout=GOING)
+            # A process without a control channel has left the run, so kill it if it does not exit.
+            status = self._process.wait(timeout=EXIT_TIMEOUT)
         except subprocess.TimeoutExpired:
             status = None
         self._signal(signal.SIGKILL)
@@ -178,75 +175,75 @@ class RealMachine:
         self._orders = self._answers = None
 
     def stop(self, *, on: bool) -> None:
-        """SIGSTOP, or SIGCONT."""
+        """Send SIGSTOP if `on` is true, and SIGCONT otherwise."""
         self._signal(signal.SIGSTOP if on else signal.SIGCONT)
         self.paused = on
 
     def _signal(self, number: int) -> None:
-        """Send a signal to the process and to all that it has started: a host is a machine, and not one process of it."""
+        """Signal the whole process group, because a host includes its child processes."""
         assert self._process is not None
         with suppress(ProcessLookupError):
             os.killpg(self._process.pid, number)
 
-    # -- orders -----------------------------------------------------------------------------------
+    # -- messages to the process ------------------------------------------------------------------
 
     def order(self, what: object) -> None:
-        """Tell the process something, as soon as it listens; of cuts, boundaries and conditions only the latest."""
+        """Queue a message for the process.  A `Cuts`, `Armed` or `Conditions` message replaces a queued one of the same type."""
         if isinstance(what, Cuts | ArmedBoundaries | Conditions):
-            self._unsaid = [other for other in self._unsaid if type(other) is not type(what)]
-        self._unsaid.append(what)
+            self._outbox = [other for other in self._outbox if type(other) is not type(what)]
+        self._outbox.append(what)
         self.say()
 
     def say(self) -> None:
-        """Send what has not been sent, as far as the process has room for it: one that is paused takes it later."""
-        while self._orders is not None and (self._half or self._unsaid):
-            if not self._half:
-                self._half = frame(self._unsaid.pop(0))
+        """Send as much of the queue as the socket accepts without blocking.  A paused process gets the rest later."""
+        while self._orders is not None and (self._partial_frame or self._outbox):
+            if not self._partial_frame:
+                self._partial_frame = frame(self._outbox.pop(0))
             try:
-                self._half = self._half[self._orders.send(self._half) :]
+                self._partial_frame = self._partial_frame[self._orders.send(self._partial_frame) :]
             except BlockingIOError:
                 return
-            except OSError:  # it has gone
-                self._unsaid.clear()
-                self._half = b""
+            except OSError:  # the process has exited
+                self._outbox.clear()
+                self._partial_frame = b""
 
     def go(self) -> None:
-        """Begin the program."""
+        """Mark the host as up and start its program."""
         self.state = "up"
         self.order(Go())
 
     def go_on(self) -> None:
-        """Let a process that stands at a boundary go on."""
+        """Release a process that is blocked at an injection point."""
         if self._answers is not None:
             with suppress(OSError):
                 self._answers.send(b".")
 
     def cut(self, links: frozenset[tuple[str, str]]) -> None:
-        """Say which links are cut."""
+        """Send the current set of cut links to the process."""
         self.order(Cuts(links))
 
-    def _tell_conditions(self) -> None:
-        """Say what the machine is like, if a process is there to hear it; the next one is told when it begins."""
+    def _send_conditions(self) -> None:
+        """Send the memory limit and clock offset to the process, if there is one.  A new process gets them at startup."""
         if self._orders is not None:
             self.order(Conditions(self.memory_limits.smallest, self.clock.offset))
 
     def tell(self, body: Value) -> None:
-        """Send it a message from outside the world."""
+        """Send the program a message from outside the system under test."""
         self.order(Told(body))
 
-    # -- boundaries -------------------------------------------------------------------------------
+    # -- injection points -------------------------------------------------------------------------
 
     def install(self, _program: object, version: str) -> None:
-        """What it begins next is another version's program, which its process finds by itself."""
+        """Select the version for the next start.  The process looks up that version's program itself."""
         self.version = version
 
     def arm(self, armed: Armed) -> None:
-        """Let an action wait for a boundary of this host."""
+        """Arm an action for one of this host's injection points."""
         self.armed.setdefault(armed.event, []).append(armed)
         self._rearm()
 
     def disarm(self, armed: Armed) -> None:
-        """Let it wait no more, if it does."""
+        """Disarm an action, if it is armed."""
         waiting = self.armed.get(armed.event, [])
         if armed in waiting:
             waiting.remove(armed)
@@ -255,7 +252,7 @@ class RealMachine:
             self._rearm()
 
     def disarm_all(self) -> None:
-        """Let nothing wait any more."""
+        """Disarm all actions."""
         self.armed.clear()
         self._rearm()
 

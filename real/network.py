@@ -1,4 +1,4 @@
-"""Which links are cut: known here, and told to every process, whose transport drops what would pass."""
+"""The supervisor's record of cut links.  Every process gets a copy, and its transport drops the affected messages."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ Link = tuple[str, str]
 
 
 class RealNetwork:
-    """Directed links between hosts.  A cut is counted, so that overlapping partitions end independently."""
+    """The directed links between hosts.  Cuts are counted, so overlapping partitions heal independently."""
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self._cuts: dict[Link, int] = {}
         self._changed = changed
 
     def cut(self, links: Iterable[Link]) -> None:
-        """Cut directed links, once more each."""
+        """Add one cut to each link."""
         self._count(links, 1)
 
     def heal(self, links: Iterable[Link]) -> None:
-        """End one cut of each link."""
+        """Remove one cut from each link."""
         self._count(links, -1)
 
     def heal_all(self) -> None:
-        """End every cut."""
+        """Remove all cuts."""
         self._cuts.clear()
         self._changed()
 
     def is_cut(self, sender: str, to: str) -> bool:
-        """True while nothing passes from `sender` to `to`."""
+        """Return True if the link from `sender` to `to` is cut."""
         return (sender, to) in self._cuts
 
     @property

@@ -1,7 +1,7 @@
-"""A process of a real run: one incarnation of one host's program.
+"""The entry point of a host process, which runs one incarnation of one program.
 
-Run by the supervisor as `python -m killpoint.real.process UP ORDERS`, the numbers of two sockets that it inherits: one on which it says
-what happens, one on which it is told what to do.  It ends when its program does, when it is killed, and when its supervisor is gone.
+The supervisor runs `python -m killpoint.real.process UP ORDERS`.  The arguments are two inherited socket descriptors, one for reports and
+one for commands.  The process ends when its program ends, when it is killed, or when the supervisor exits.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _PR_SET_PDEATHSIG = 1
 
 
 def main(up: int, orders: int) -> None:
-    """Live."""
+    """Receive the setup message, load the program and run it."""
     _die_with_the_supervisor()
     line = ProcessLine(socket.socket(fileno=up))
     source = socket.socket(fileno=orders)
@@ -38,37 +38,37 @@ def main(up: int, orders: int) -> None:
     assert isinstance(setup, Setup)
     scenario = find_scenario(setup.scenario).mutant(setup.mutant)()
     programs = {**scenario.hosts, **scenario.spares, **scenario.outsiders, **scenario.versions.get(setup.version, {})}
-    os.chdir(setup.identity.root)  # a simulated host stands at the root of its disk
-    trio.run(_live, setup.identity, programs[setup.identity.name], line, source)
+    os.chdir(setup.identity.root)  # match a simulated host's working directory
+    trio.run(_run_program, setup.identity, programs[setup.identity.name], line, source)
 
 
 def _die_with_the_supervisor() -> None:
-    """A stopped process does not notice that its supervisor has gone; the kernel does."""
+    """Ask Linux to kill this process when the supervisor exits.  A paused process could not notice that itself."""
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-async def _live(identity: Identity, program: Program, line: ProcessLine, source: socket.socket) -> None:
+async def _run_program(identity: Identity, program: Program, line: ProcessLine, source: socket.socket) -> None:
     go = trio.Event()
     host = RealHost(identity, line)
     async with trio.open_nursery() as nursery:
         await nursery.start(host.transport.run)
-        nursery.start_soon(_obey, trio.socket.from_stdlib_socket(source), host, line, go)
+        nursery.start_soon(_handle_commands, trio.socket.from_stdlib_socket(source), host, line, go)
         install(identity.name, identity.addresses, identity.ports, host.transport.gate)
         line.tell(happening("ready", {}))
         await go.wait()
         try:
             await program(host)
         except trio.Cancelled:
-            raise  # of ourselves, which has failed
-        except BaseException as error:  # noqa: BLE001  # of the program
+            raise  # one of the runtime's own tasks failed
+        except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
             line.tell(happening("crash", crash_detail(error)))
             os._exit(1)
         line.tell(happening("exit", {}))
         os._exit(0)
 
 
-async def _obey(source: trio.socket.SocketType, host: RealHost, line: ProcessLine, go: trio.Event) -> None:
+async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessLine, go: trio.Event) -> None:
     frames, clock = Frames(), WallClock()
     while data := await source.recv(65536):
         for order in frames.feed(data):
@@ -84,7 +84,7 @@ async def _obey(source: trio.socket.SocketType, host: RealHost, line: ProcessLin
                     clock.set(clock_offset)
                 case Told(body):
                     host.tell(body)
-    os._exit(1)  # the supervisor has gone
+    os._exit(1)  # the supervisor has exited
 
 
 if __name__ == "__main__":

@@ -1,9 +1,8 @@
-"""A real run: the supervisor that starts the processes, lets a schedule's actions happen, and asks the properties.
+"""The supervisor of a real run, which starts the processes, executes a schedule and checks the properties.
 
-It goes through the phases of a simulated run: actions at their times, a moment in which boundaries may still be reached, the calm phase in
-which everything is healed and restarted, the final operations, the verdicts.  Times are real seconds; a schedule is thereby an outline
-of what happens and not a function to it, which is why a real run has no digest, and why properties are asked in the end: only then is
-the order of all that happened known.
+The phases match a simulated run: the timed actions, a short wait for armed faults, the recovery phase, the final operations and the
+verdicts.  Times are real seconds, so a schedule does not determine the run, and a real run has no digest.  Properties are checked at the
+end, when the order of all events is known.
 """
 
 from __future__ import annotations
@@ -44,17 +43,17 @@ from .world import BOOT_TIMEOUT, RealWorld
 __all__ = ["SCHEDULE", "FolderError", "run_for_real"]
 
 SCHEDULE = "schedule.json"
-"""What is written into the folder first: what is to happen."""
+"""The file in the run's folder to which the schedule is written first."""
 
-LOOK = 0.1
-"""Seconds between two looks at whether the run is to be stopped."""
+POLL_INTERVAL = 0.1
+"""The seconds between checks for a stop request."""
 
 LONGEST_OPERATION = 60.0
-"""Seconds that the last operation of the first client gets before the final ones begin."""
+"""The seconds to wait for the first client's operation, before and during the final operations."""
 
 
 class FolderError(ValueError):
-    """The folder for a real run cannot be used: says why."""
+    """The folder for a real run is not empty or cannot be written."""
 
 
 def run_for_real(
@@ -67,16 +66,24 @@ def run_for_real(
     stop: Callable[[], bool] = lambda: False,
     judge: bool = True,
 ) -> Record:
-    """Execute a schedule on processes of this machine, with their files below `folder`, which must be empty or not there.
+    """Execute a schedule on real processes on this machine.
 
-    `scenario` is the class as its author wrote it and `reference` says where other processes find it.  `each` is told how far the run
-    is, and what happens; `stop` is asked several times a second, and a run that is stopped is judged by what it was.  Without `judge` no
-    property is asked: whoever has it run judges the record.
+    Args:
+        schedule: The actions to execute.  Their times are real seconds.
+        scenario: The scenario class, without a mutant applied.
+        folder: The folder for the hosts' files.  It must be empty or not exist.
+        reference: The name by which the host processes find the scenario.
+        each: A progress callback, called with the elapsed seconds and a description of an injected fault or "".
+        stop: Polled several times a second.  If it returns True, the run ends and the history so far is checked.
+        judge: If False, check no properties and leave that to the caller.
+
+    Returns:
+        The record of the run.  Its digest is empty.
 
     Raises:
-        FolderError: there is something in the folder already, or it cannot be made.
-        ScenarioError: the scenario cannot be run, or has no such mutant, operation or client.
-        PropertyError: a property failed to judge the run.
+        FolderError: The folder is not empty or cannot be created.
+        ScenarioError: The scenario cannot run, or lacks a mutant, operation or client that the schedule names.
+        PropertyError: A property raised an error.
     """
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
     problem = validated(kind)
@@ -91,28 +98,28 @@ def run_for_real(
         raise FolderError(f"{folder} cannot be used: {error.strerror}") from None
     try:
         run = _RealRun(schedule, kind, folder.absolute(), reference, each, stop, judge=judge)
-        with resolving(run.addresses):  # for the clients, which live here
+        with resolving(run.addresses):  # the clients run in this process
             return trio.run(run.run)
     except BaseExceptionGroup as group:
-        raise _leaf(group) from None
+        raise _first_error(group) from None
 
 
 class Resized(Scenario):
-    """How a process finds a scenario in another size than its own: what `mutant` is given names the scenario, the mutant and the sizes."""
+    """A pseudo-scenario through which a host process loads a scenario with a different number of hosts or clients."""
 
     @classmethod
     def mutant(cls, name: str | None) -> type[Scenario]:
-        """The scenario that the supervisor runs."""
+        """Return the resized scenario.  `name` is a JSON list of the scenario's reference, the mutant and the sizes."""
         reference, planted, sizes = msgspec.json.decode(name or "")
         return find_scenario(reference).mutant(planted).fitted(sizes)
 
 
 class _StoppedError(Exception):
-    """Somebody has stopped the run."""
+    """The `stop` callback asked to end the run."""
 
 
-def _leaf(error: BaseException) -> BaseException:
-    """What went wrong first, out of the groups that nurseries make."""
+def _first_error(error: BaseException) -> BaseException:
+    """Return the first exception inside nested exception groups."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return error
@@ -152,7 +159,7 @@ class _RealRun:
         self.addresses = addresses_for(names)
 
     async def run(self) -> Record:
-        """The whole run; whatever happens, no process outlives it."""
+        """Execute all phases and return the record.  Always kill the remaining processes."""
         async with trio.open_nursery() as nursery:
             world = RealWorld(
                 self._machines(),
@@ -168,7 +175,7 @@ class _RealRun:
                 desks = await self._clients()
                 await self._boot()
                 await self._act(desks)
-                await self._calm(desks)
+                await self._recover(desks)
             except _StoppedError:
                 world.incident("stopped")
             finally:
@@ -182,7 +189,7 @@ class _RealRun:
             nursery.cancel_scope.cancel()
         return self._record()
 
-    # -- beginning --------------------------------------------------------------------------------
+    # -- startup ----------------------------------------------------------------------------------
 
     def _machines(self) -> Mapping[str, RealMachine]:
         roles = dict.fromkeys(self.scenario.hosts, "system") | dict.fromkeys(self.scenario.outsiders, "outsider")
@@ -213,7 +220,7 @@ class _RealRun:
         return desks
 
     async def _boot(self) -> None:
-        """Start all processes, and let their programs begin together: that is the beginning of time."""
+        """Start all processes, wait until they have loaded, and start their programs together at time 0."""
         machines = {name: machine for name, machine in self.world.machines.items() if machine.role != SPARE}
         loaded = {name: trio.Event() for name in machines}
         for name, machine in machines.items():
@@ -221,7 +228,7 @@ class _RealRun:
         with trio.move_on_after(BOOT_TIMEOUT):
             for name, machine in machines.items():
                 while machine.state == "starting" and not loaded[name].is_set():
-                    await self._nap()
+                    await self._poll()
         for name, event in loaded.items():
             if not event.is_set():
                 output = self.folder / name / OUTPUT
@@ -231,35 +238,35 @@ class _RealRun:
             self.world.incident("start", machine.name, incarnation=1)
             machine.go()
 
-    # -- acting -----------------------------------------------------------------------------------
+    # -- actions ----------------------------------------------------------------------------------
 
     async def _act(self, desks: Mapping[str, Desk]) -> None:
         for number, action in enumerate(self.schedule.actions):
-            await self._until(action.at)
+            await self._sleep_until(action.at)
             del self.missed[number]
             if isinstance(action, Call):
                 if not self._call(desks, action):
                     self.missed[number] = f"{action.client} was {'down' if desks[action.client].dead else 'busy'}"
             elif action.boundary is None:
-                self._strike(number, action)
+                self._inject(number, action)
             else:
                 self._arm(number, action)
-        await self._until(max(self.world.now + LINGER, self.schedule.calm_at))
+        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at))
 
-    async def _until(self, time: float) -> None:
+    async def _sleep_until(self, time: float) -> None:
         while True:
             left = time - self.world.now
-            await trio.sleep(min(max(left, 0.0), LOOK))
+            await trio.sleep(min(max(left, 0.0), POLL_INTERVAL))
             self.each(self.world.now, "")
             if self.world.failed is not None:
                 raise self.world.failed
             if self.stop():
                 raise _StoppedError
-            if left <= LOOK:
+            if left <= POLL_INTERVAL:
                 return
 
-    async def _nap(self) -> None:
-        """Wait a little for something else, unless the run is to be stopped."""
+    async def _poll(self) -> None:
+        """Sleep for 5 ms, then raise `_StoppedError` if a stop was requested."""
         await trio.sleep(0.005)
         if self.stop():
             raise _StoppedError
@@ -276,7 +283,7 @@ class _RealRun:
         self.nursery.start_soon(desk.call, spec, action)
         return True
 
-    def _strike(self, number: int, action: Inject) -> None:
+    def _inject(self, number: int, action: Inject) -> None:
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in self.world.machines.items()}
         index, result = self.world.strike(number, action.fault)
         phase = phases[result.hosts[0]] if result.hosts else ""
@@ -289,7 +296,7 @@ class _RealRun:
         boundary = action.boundary
         assert boundary is not None
         if not action.fault.for_real:
-            self._strike(number, action)
+            self._inject(number, action)
             return
         world = self.world
         machine = world.machines.get(boundary.host)
@@ -298,16 +305,16 @@ class _RealRun:
 
         def reached() -> None:
             if self.waiting.pop(number, None) is not None:
-                self._strike(number, action)
+                self._inject(number, action)
 
         role = None if machine is not None or boundary.host == ANY else boundary.host
         armed = Armed(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
         for each in machines:
             each.arm(armed)
 
-    # -- ending -----------------------------------------------------------------------------------
+    # -- recovery and results ---------------------------------------------------------------------
 
-    async def _calm(self, desks: Mapping[str, Desk]) -> None:
+    async def _recover(self, desks: Mapping[str, Desk]) -> None:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
@@ -324,20 +331,20 @@ class _RealRun:
             world.restart(machine)
         with trio.move_on_after(BOOT_TIMEOUT):
             while any(machine.state == "starting" for machine in world.machines.values()):
-                await self._nap()
-        await self._until(world.now + self.scenario.calm)
+                await self._poll()
+        await self._sleep_until(world.now + self.scenario.calm)
         first = next(iter(desks.values()), None)
         if first is not None:
-            await self._idle(first)
+            await self._wait_idle(first)
             for spec in self.operations.values():
                 if spec.final and self._call(desks, Call(world.now, first.client.name, spec.name)):
-                    await self._idle(first)
+                    await self._wait_idle(first)
 
-    async def _idle(self, desk: Desk) -> None:
+    async def _wait_idle(self, desk: Desk) -> None:
         with trio.move_on_after(LONGEST_OPERATION):
             while not desk.idle.is_set():
-                await self._nap()
-        await self._until(self.world.now)
+                await self._poll()
+        await self._sleep_until(self.world.now)
 
     def _record(self) -> Record:
         world = self.world
@@ -348,7 +355,7 @@ class _RealRun:
             properties += self.scenario.liveness
         counts = world.diary.counts()
         missed = self.missed | dict.fromkeys(self.waiting, ENDED)
-        strikes = sorted((self._placed(strike, indices) for strike in self.strikes), key=lambda strike: strike.index)
+        strikes = sorted((self._reindex(strike, indices) for strike in self.strikes), key=lambda strike: strike.index)
         return Record(
             schedule=self.schedule,
             digest="",
@@ -371,14 +378,14 @@ class _RealRun:
         )
 
     @staticmethod
-    def _placed(strike: Strike, indices: Mapping[int, int]) -> Strike:
+    def _reindex(strike: Strike, indices: Mapping[int, int]) -> Strike:
         return Strike(
             strike.action, strike.fault, strike.effect, strike.time, indices[strike.index], strike.phase, strike.hosts, strike.detail
         )
 
 
 def _free_ports(number: int) -> list[int]:
-    """Ports of loopback on which nobody listens now, all different."""
+    """Return `number` distinct loopback ports that are currently free."""
     sockets = [socket.socket() for _ in range(number)]
     try:
         for one in sockets:

@@ -1,11 +1,11 @@
-"""Sockets that a program opens by itself, for real: each host has an address of its own on loopback, and is found there by its name.
+"""Support for programs that open their own sockets in a real run.
 
-So three hosts can listen on port 8000, and a partition can tell whose connection is whose.  Linux answers on all of 127.0.0.0/8; where
-there is only 127.0.0.1, hosts share it, and its ports.
+Each host gets its own loopback address, to which its name resolves.  Several hosts can then listen on the same port, and a partition can
+identify a connection's peer.  This needs all of 127.0.0.0/8, as on Linux.  On other systems the hosts share 127.0.0.1.
 
-In the process of a host, what the standard library's sockets do with addresses is changed: to listen everywhere is to listen at one's own
-address, and connections to other hosts come from there.  What trio's socket factory makes is held up, besides, while a link is cut: data
-under way is late, as TCP's is, connecting takes until it is over, datagrams are lost.
+In a host process, the standard library's sockets are patched.  A wildcard bind uses the host's own address, and so does the source of a
+connection to another host.  Trio sockets also respect partitions: while a link is cut, stream data is delayed, connecting blocks, and
+datagrams are dropped.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from .link_filter import Gate
 
 __all__ = ["addresses_for", "install", "resolving"]
 
-_OWN = ("", "0.0.0.0", "127.0.0.1")  # noqa: S104  # where a host listens everywhere, or talks to itself
+_OWN = ("", "0.0.0.0", "127.0.0.1")  # noqa: S104  # addresses that mean "this host"
 
 
 def addresses_for(names: Sequence[str]) -> dict[str, str]:
-    """An address of loopback for each host of a run, that no other run is likely to use."""
+    """Return a loopback address for each host.  On Linux they come from a random block, so concurrent runs rarely collide."""
     if sys.platform != "linux":
         return dict.fromkeys(names, "127.0.0.1")
     block = (127 << 24) + ((secrets.randbelow(250) + 2) << 16)
@@ -39,7 +39,7 @@ def addresses_for(names: Sequence[str]) -> dict[str, str]:
 
 @contextmanager
 def resolving(addresses: Mapping[str, str]) -> Iterator[None]:
-    """While entered, hosts are found by their names."""
+    """Make host names resolve to their addresses inside the `with` block."""
     real = stdlib.getaddrinfo
     stdlib.getaddrinfo = _resolver(addresses)
     try:
@@ -59,7 +59,7 @@ def _resolver(addresses: Mapping[str, str]) -> Any:
 
 
 def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], gate: Gate) -> None:
-    """From now on this process is a host: to be called within `trio.run`."""
+    """Patch this process's sockets so that it acts as the host `name`.  Call this inside `trio.run`."""
     own = addresses[name]
     replaced: dict[str, Any] = {"bind": _bind(own), **{method: _connect(method, own, addresses) for method in ("connect", "connect_ex")}}
     for method, replacement in replaced.items():
@@ -67,7 +67,7 @@ def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], g
     stdlib.getaddrinfo = _resolver({**addresses, "localhost": own})
     stdlib.gethostname = lambda: name
     names = {address: host for host, address in addresses.items()}
-    if len(names) == len(addresses):  # else nobody can tell whose connection is whose
+    if len(names) == len(addresses):  # partitions need distinct addresses to identify peers
         trio.socket.set_custom_socket_factory(_Factory(name, names, frozenset(ports.values()), gate))
 
 
@@ -90,7 +90,7 @@ def _connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..
         if sock.family == stdlib.AF_INET and address[0] in _OWN:
             address = (own, *address[1:])
         if sock.family == stdlib.AF_INET and address[0] in addresses.values() and sock.getsockname()[1] == 0:
-            bind(sock, (own, 0))  # so that the other side knows who it is
+            bind(sock, (own, 0))  # lets the peer identify this host
         return real(sock, address)
 
     return connect
@@ -105,7 +105,7 @@ class _Factory(trio.abc.SocketFactory):
 
     def socket(self, family: int = stdlib.AF_INET, type: int = stdlib.SOCK_STREAM, proto: int = 0) -> GatedSocket:  # noqa: A002
         if family == stdlib.AF_INET6:
-            # Hosts have one address each, and programs that would listen on both kinds go on without.
+            # Each host has only an IPv4 address.  Dual-stack programs fall back to it.
             raise OSError(errno.EAFNOSUPPORT, os.strerror(errno.EAFNOSUPPORT))
         return self.gated(trio.socket.from_stdlib_socket(stdlib.socket(family, type, proto)))
 
@@ -113,8 +113,8 @@ class _Factory(trio.abc.SocketFactory):
         return GatedSocket(sock, self)
 
     def links_with(self, address: Any) -> tuple[tuple[str, str], tuple[str, str]]:
-        """The link to whoever has an address, and the link from there."""
-        # Connections of the transport are held up by nobody: it drops what it should.
+        """Return the outgoing and incoming links for the host at `address`."""
+        # Exempt the transport's connections, because the transport applies cuts itself.
         known = isinstance(address, tuple) and address[1] not in self._transport
         other = self._names.get(address[0], "") if known else ""
         return (self._name, other), (other, self._name)
@@ -127,7 +127,7 @@ class _Factory(trio.abc.SocketFactory):
 
 
 class GatedSocket(trio.socket.SocketType):
-    """A socket of trio's that is held up while the link to its peer is cut."""
+    """A trio socket that blocks while the link to its peer is cut."""
 
     def __init__(self, real: trio.socket.SocketType, factory: _Factory) -> None:
         self._real = real
@@ -138,7 +138,7 @@ class GatedSocket(trio.socket.SocketType):
     def _peer(self) -> tuple[tuple[str, str], tuple[str, str]]:
         try:
             return self._factory.links_with(self._real.getpeername())
-        except OSError:  # it has gone
+        except OSError:  # not connected
             return self._factory.links_with(None)
 
     async def connect(self, address: Any) -> None:
@@ -147,12 +147,12 @@ class GatedSocket(trio.socket.SocketType):
         await self._real.connect(address)
 
     async def accept(self) -> tuple[GatedSocket, Any]:
-        """The next connection."""
+        """Accept a connection and wrap its socket in the same way."""
         sock, address = await self._real.accept()
         return self._factory.gated(sock), address
 
     async def recv(self, buflen: int, flags: int = 0, /) -> bytes:
-        """Receive; what has come through a link that is cut is late, and not lost if nobody waits for it any more."""
+        """Receive data.  Data that arrives over a cut link is buffered until the link heals, even if this call is cancelled."""
         while True:
             await self._factory.opened(self._peer()[1])
             if self._late and not flags:
@@ -167,29 +167,29 @@ class GatedSocket(trio.socket.SocketType):
             self._ended = not data
 
     async def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
-        """The same, into a buffer."""
+        """Receive like `recv`, but into `buffer`.  Return the number of bytes."""
         view = memoryview(buffer).cast("B")
         data = await self.recv(nbytes or len(view), flags)
         view[: len(data)] = data
         return len(data)
 
     async def send(self, data: Any, flags: int = 0, /) -> int:
-        """Send, once the link is open: the peer's end may be one that holds nothing up."""
+        """Send data.  A stream first waits for the link to heal, because the peer's socket may not be gated."""
         if self._real.type == stdlib.SOCK_STREAM:
             await self._factory.opened(self._peer()[0])
         return await self._real.send(data, flags)
 
     async def sendto(self, data: Any, *where: Any) -> int:
-        """Send a datagram, which is lost if the link is cut."""
+        """Send a datagram, or drop it if the link is cut."""
         if self._factory.is_cut(self._factory.links_with(where[-1])[0]):
             await trio.lowlevel.checkpoint()
             return len(data)
         if self._real.getsockname()[1] == 0:
-            await self._real.bind(("", 0))  # at its own address, so that the other side knows who it is
+            await self._real.bind(("", 0))  # binds to this host's address, so the peer can identify it
         return await self._real.sendto(data, *where)
 
     async def recvfrom(self, *args: Any, **kwargs: Any) -> tuple[bytes, Any]:
-        """Receive a datagram that has come through an open link."""
+        """Receive the next datagram, discarding any that arrive over a cut link."""
         while True:
             data, address = await self._real.recvfrom(*args, **kwargs)
             if not self._factory.is_cut(self._factory.links_with(address)[1]):

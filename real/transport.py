@@ -1,8 +1,7 @@
-"""Messages between real processes: one TCP connection per ordered pair of hosts, on loopback.
+"""Message transport between real processes, with one loopback TCP connection per ordered pair of hosts.
 
-`send` puts a message into a queue and returns.  A message is lost, as the Host protocol allows, if its link is cut when it is sent or
-when it arrives, if nobody listens, or if more than `WAITING` wait for the same host.  Cuts are made here, on both ends of a link, since
-filtering packets in the kernel takes an administrator, and would strike others on this machine as well.
+`send` queues a message and returns.  As the `Host` protocol allows, a message is lost if its link is cut at either end, the receiver is
+down, or the queue is full.  Cuts are applied here because kernel packet filtering needs root and would affect other programs.
 """
 
 from __future__ import annotations
@@ -21,13 +20,13 @@ from .wire import SECRET_SIZE, FrameError, Frames, frame
 __all__ = ["Transport"]
 
 WAITING = 10_000
-"""Messages that may wait for one connection."""
+"""The maximum number of queued messages per receiver."""
 
-PATIENCE = 5.0
-"""Seconds in which a port must become free."""
+BIND_TIMEOUT = 5.0
+"""The seconds to wait for the host's port to become free."""
 
 RETRY = 0.02
-"""Seconds after which a host that did not answer is tried again."""
+"""The seconds between attempts to connect or bind."""
 
 _PIECE = 65536
 
@@ -35,8 +34,8 @@ _PIECE = 65536
 class Transport:
     """One host's end of all its links.
 
-    `ports` says where each host listens; `arrived` is called with the name of the sender and what it sent; `lost` with the receiver, what
-    was sent, and why it was lost.
+    `ports` and `addresses` locate each host.  `arrived(sender, item)` is called for each message received, and `lost(sender, receiver,
+    item, reason)` for each message dropped.
     """
 
     def __init__(
@@ -62,11 +61,11 @@ class Transport:
 
     @property
     def hosts(self) -> Mapping[str, int]:
-        """Who can be reached."""
+        """The port of every host in the run, by name."""
         return self._ports
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Listen, and carry messages, until cancelled."""
+        """Accept connections and send queued messages until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             listeners: list[trio.SocketListener] = await self._listeners()
@@ -74,22 +73,22 @@ class Transport:
             task_status.started()
 
     async def _listeners(self) -> list[trio.SocketListener]:
-        """Listen at the host's own port.
+        """Listen on the host's port, retrying while it is in use.
 
         Raises:
-            OSError: somebody else does, for seconds.
+            OSError: The port is still unavailable after `BIND_TIMEOUT` seconds.
         """
-        until = trio.current_time() + PATIENCE
+        until = trio.current_time() + BIND_TIMEOUT
         while True:
             try:
                 return [*await trio.open_tcp_listeners(self._ports[self.name], host=self._addresses[self.name])]
-            except OSError:  # whoever had the port before us is still on his way out
+            except OSError:  # the previous incarnation may still hold the port
                 if trio.current_time() > until:
                     raise
                 await trio.sleep(RETRY)
 
     def send(self, to: str, item: Any) -> None:
-        """Put a message on its way."""
+        """Queue a message, or report it as lost if the link is cut or the queue is full."""
         if self.gate.is_cut(self.name, to):
             self._lost(self.name, to, item, "cut")
             return
@@ -98,19 +97,19 @@ class Transport:
             assert self._nursery is not None
             queue, source = trio.open_memory_channel[Any](WAITING)
             self._queues[to] = queue
-            self._nursery.start_soon(self._carry, to, source)
+            self._nursery.start_soon(self._send_queued, to, source)
         try:
             queue.send_nowait(item)
         except trio.WouldBlock:
             self._lost(self.name, to, item, "flooded")
 
-    async def _carry(self, to: str, source: trio.MemoryReceiveChannel[Any]) -> None:
-        """Send everything for one host over one connection, opened anew whenever it breaks."""
+    async def _send_queued(self, to: str, source: trio.MemoryReceiveChannel[Any]) -> None:
+        """Send the queued messages for one host, reconnecting when the connection breaks."""
         link = _Link()
-        asked = -inf
+        last_attempt = -inf
         async for item in source:
-            if link.stream is None and trio.current_time() >= asked + RETRY:
-                asked = trio.current_time()
+            if link.stream is None and trio.current_time() >= last_attempt + RETRY:
+                last_attempt = trio.current_time()
                 await self._connect(to, link)
             if link.stream is None:
                 self._lost(self.name, to, item, "dead")
@@ -119,7 +118,7 @@ class Transport:
                 await link.stream.send_all(frame(item))
             except (trio.BrokenResourceError, trio.ClosedResourceError):
                 self._lost(self.name, to, item, "dead")
-                link.stream, asked = None, -inf
+                link.stream, last_attempt = None, -inf
 
     async def _connect(self, to: str, link: _Link) -> None:
         try:
@@ -136,15 +135,15 @@ class Transport:
         self._nursery.start_soon(link.watch, stream)
 
     async def _serve(self, stream: trio.SocketStream) -> None:
-        """Take what one other host sends."""
+        """Verify the run's secret on an incoming connection, then receive its messages."""
         try:
-            said = bytearray()
-            while len(said) < SECRET_SIZE:
-                data = await stream.receive_some(SECRET_SIZE - len(said))
+            secret_read = bytearray()
+            while len(secret_read) < SECRET_SIZE:
+                data = await stream.receive_some(SECRET_SIZE - len(secret_read))
                 if not data:
                     return
-                said += data
-            if not hmac.compare_digest(bytes(said), self._secret):
+                secret_read += data
+            if not hmac.compare_digest(bytes(secret_read), self._secret):
                 return
             frames, sender = Frames(), ""
             async for piece in stream:
@@ -162,13 +161,13 @@ class Transport:
 
 
 class _Link:
-    """An open connection to another host, if there is one."""
+    """The current connection to another host, or None."""
 
     def __init__(self) -> None:
         self.stream: trio.SocketStream | None = None
 
     async def watch(self, stream: trio.SocketStream) -> None:
-        """Notice that the other side has gone before the next message is lost to it; nothing ever comes this way."""
+        """Wait until the peer closes the connection, so that the next message reconnects and is not lost.  The peer sends no data."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             while await stream.receive_some(_PIECE):
                 pass

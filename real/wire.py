@@ -1,8 +1,8 @@
-"""Frames: how the processes of one real run talk, to each other and to their supervisor.
+"""The framing between the processes of a real run.
 
-A frame is a length (4 bytes, big-endian) and a pickle, so that bodies may be whatever the simulator lets programs send: enums and
-frozen structs keep their types.  A pickle can run code; so nothing is unpickled from a connection that has not first said the run's
-secret, which only the supervisor's own children are given.  A frame that was cut off by a kill is dropped.
+A frame is a 4-byte big-endian length followed by a pickle, so enums and frozen structs keep their types as in the simulator.  Unpickling
+can run code, so a TCP connection must first present the run's secret, which only the supervisor's children receive.  A frame truncated by a
+kill is dropped.
 """
 
 from __future__ import annotations
@@ -16,45 +16,45 @@ from typing import Any
 __all__ = ["LONGEST", "SECRET_SIZE", "FrameError", "Frames", "frame", "receive"]
 
 LONGEST = 1 << 28
-"""Bytes of the longest frame."""
+"""The maximum frame size in bytes."""
 
 SECRET_SIZE = 32
-"""Bytes."""
+"""The size of the run's secret in bytes."""
 
 _length = Struct(">I")
 
 
 class FrameError(TypeError):
-    """What came is no frame: says what is wrong with it."""
+    """A value cannot be encoded as a frame, or a frame is too long."""
 
 
 def frame(value: object) -> bytes:
-    """One frame.
+    """Encode `value` as a frame.
 
     Raises:
-        FrameError: it is too long, or holds what other processes do not know.
+        FrameError: The value cannot be pickled or is too large.
     """
     try:
         body = pickle.dumps(value, protocol=5)
     except Exception as error:
-        said = f"{error}: define its class at the top of a module"
-        raise FrameError(f"this cannot travel between real processes: {said}") from error
+        hint = f"{error}: define its class at the top of a module"
+        raise FrameError(f"this cannot travel between real processes: {hint}") from error
     if len(body) > LONGEST:
         raise FrameError(f"a frame of {len(body):,} bytes is longer than {LONGEST:,}")
     return _length.pack(len(body)) + body
 
 
 class Frames:
-    """Makes frames of bytes as they come."""
+    """An incremental decoder that splits a byte stream into frames."""
 
     def __init__(self) -> None:
         self._bytes = bytearray()
 
     def feed(self, data: bytes | bytearray) -> Iterator[Any]:
-        """The frames that are complete with these bytes.
+        """Add `data` to the buffer and yield the value of each complete frame.
 
         Raises:
-            FrameError: the other side says a length that nobody would.
+            FrameError: A frame's length exceeds `LONGEST`.
         """
         self._bytes += data
         while len(self._bytes) >= _length.size:
@@ -66,20 +66,20 @@ class Frames:
                 return
             body = bytes(memoryview(self._bytes)[_length.size : end])
             del self._bytes[:end]
-            yield pickle.loads(body)  # noqa: S301  # of a process that has said the secret
+            yield pickle.loads(body)  # noqa: S301  # the peer is authenticated
 
 
 def receive(source: socket) -> Any:
-    """One frame from a blocking socket.
+    """Read one frame from a blocking socket and return its value.
 
     Raises:
-        EOFError: the other side has gone.
+        EOFError: The peer closed the connection.
     """
-    (length,) = _length.unpack(_exactly(source, _length.size))
-    return pickle.loads(_exactly(source, length))  # noqa: S301  # of the supervisor
+    (length,) = _length.unpack(_read_exactly(source, _length.size))
+    return pickle.loads(_read_exactly(source, length))  # noqa: S301  # sent by the supervisor
 
 
-def _exactly(source: socket, size: int) -> bytes:
+def _read_exactly(source: socket, size: int) -> bytes:
     data = b""
     while len(data) < size:
         piece = source.recv(size - len(data))

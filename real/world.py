@@ -1,7 +1,7 @@
-"""The real world, as far as faults can change it: processes that are killed and stopped, links that are cut.
+"""The `World` that faults act on in a real run, by killing and pausing processes and cutting links.
 
-A fault that says `for_real` strikes here as it strikes the simulated world, by the same code: this class has what such faults ask for,
-under the same names.  What only a simulated machine can suffer, a clock that drifts or a disk that lies, does nothing here, and says so.
+A fault with `for_real` set runs the same code as in the simulator, because this class offers the same methods.  Other faults, such as clock
+drift, have no effect here, and their outcome reports that.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ if TYPE_CHECKING:
 __all__ = ["BOOT_TIMEOUT", "RealWorld"]
 
 BOOT_TIMEOUT = 30.0
-"""Seconds in which a process must have loaded its program."""
+"""The seconds that a process may take to load its program."""
 
-SAY_AGAIN = 0.01
-"""Seconds."""
+FLUSH_INTERVAL = 0.01
+"""The seconds between attempts to flush queued messages to the processes."""
 
 _NOT_FOR_REAL = FaultOutcome("nothing", detail="cannot be done to real processes")
 
 
 class RealWorld(Membership[RealMachine]):
-    """Processes, links and pending ends of faults.  `tolerates` is as in the simulated world."""
+    """The processes, links and active faults of a real run.  `tolerates` is the fault budget, as in the simulator's `World`."""
 
     def __init__(
         self, machines: Mapping[str, RealMachine], scenario: Scenario, nursery: trio.Nursery, *, seed: int, tolerates: int | None
@@ -65,55 +65,55 @@ class RealWorld(Membership[RealMachine]):
 
     @property
     def now(self) -> float:
-        """Seconds since the run began."""
+        """The seconds since the run began."""
         return time.monotonic() - self.diary.began
 
     def as_world(self) -> World:
-        """What faults are given.  It is no simulated world; those that are `for_real` do not notice."""
+        """Return this object typed as a `World`, for passing to faults that have `for_real` set."""
         return cast("World", self)
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
-        """Record that something happened now; returns its number."""
+        """Record an incident at the current time and return its arrival number."""
         return self.diary.write(self.now, kind, host, detail, cause)
 
     def fail(self, error: Exception) -> None:
-        """A fault failed to strike, which ends the run."""
+        """Record an error raised by a fault.  The first such error ends the run."""
         self.failed = self.failed or error
 
-    # -- life and death ---------------------------------------------------------------------------
+    # -- starting and stopping --------------------------------------------------------------------
 
     def boot(self, machine: RealMachine, ready: Callable[[], None]) -> None:
-        """Start a process; `ready` is called once it has loaded its program."""
+        """Start a process, and call `ready` once it has loaded its program."""
         news = machine.begin(self.network.cuts)
         self._nursery.start_soon(self._listen, machine, news, ready)
 
     async def _listen(self, machine: RealMachine, news: trio.socket.SocketType, ready: Callable[[], None]) -> None:
         incarnation = machine.incarnation
-        said_why = False
+        reported_exit = False
 
-        def heard(happening: Happening) -> None:
-            nonlocal said_why
+        def on_event(happening: Happening) -> None:
+            nonlocal reported_exit
             if happening.kind == "ready":
                 ready()
                 return
             if happening.kind == "observe":
                 machine.observed.update(happening.detail)
-            said_why = said_why or happening.kind in ("exit", "crash")
+            reported_exit = reported_exit or happening.kind in ("exit", "crash")
             self.diary.happened(machine.name, incarnation, happening)
 
-        def stood(crossing: Crossing) -> None:
+        def on_injection_point(crossing: Crossing) -> None:
             if machine.alive and machine.incarnation == incarnation:
                 self.cross(machine, *crossing.boundaries)
                 machine.go_on()
 
-        await machine.listen(news, heard, stood)
+        await machine.listen(news, on_event, on_injection_point)
         status = machine.reap()
-        if status is not None and not said_why:
+        if status is not None and not reported_exit:
             message = f"the process ended with status {status}; what it printed is in {machine.folder}"
             self.incident("crash", machine.name, error="Exit", message=message, where="", traceback=())
 
     def start(self, machine: RealMachine) -> None:
-        """Begin the first program of a machine."""
+        """Start a machine for the first time."""
 
         def ready() -> None:
             self.incident("start", machine.name, incarnation=1)
@@ -122,7 +122,7 @@ class RealWorld(Membership[RealMachine]):
         self.boot(machine, ready)
 
     def kill(self, machine: RealMachine, *, keep: str | None = None, cause: int | None = None) -> str:
-        """Kill a process.  What it had written stays: only the simulator can take back what was not synced."""
+        """Kill a host's process.  A power loss acts like a kill here, because unsynced writes cannot be discarded."""
         assert machine.alive
         moment = machine.kill()
         kept = "" if keep is None else "as a kill: what a real machine had cached stays"
@@ -132,7 +132,7 @@ class RealWorld(Membership[RealMachine]):
         return kept
 
     def restart(self, machine: RealMachine, cause: int | None = None) -> None:
-        """Begin the program of a dead host again; it is up when its process has loaded it."""
+        """Restart a host that is down.  It counts as up once its process has loaded the program."""
         if machine.state == "down" and machine.role not in (SPARE, REMOVED):
             machine.state = "starting"
             self._nursery.start_soon(self._restart, machine, cause)
@@ -149,19 +149,19 @@ class RealWorld(Membership[RealMachine]):
         self.boot(machine, ready)
 
     async def keep_telling(self) -> None:
-        """Tell processes what they had no room for when it was said."""
+        """Keep flushing queued messages to the processes until cancelled."""
         while True:
-            await trio.sleep(SAY_AGAIN)
+            await trio.sleep(FLUSH_INTERVAL)
             for machine in self.machines.values():
                 machine.say()
 
     def pause(self, machine: RealMachine, cause: int | None = None) -> None:
-        """SIGSTOP."""
+        """Pause a host with SIGSTOP."""
         machine.stop(on=True)
         self.incident("pause", machine.name, cause)
 
     def resume(self, machine: RealMachine, cause: int | None = None) -> None:
-        """SIGCONT."""
+        """Resume a paused host with SIGCONT."""
         if machine.paused:
             self.incident("resume", machine.name, cause)
             machine.stop(on=False)
@@ -173,7 +173,7 @@ class RealWorld(Membership[RealMachine]):
     # -- faults -----------------------------------------------------------------------------------
 
     def strike(self, number: int, fault: Fault) -> tuple[int, FaultOutcome]:
-        """Let a fault strike now: the number of its incident, and what it did."""
+        """Inject a fault now.  Return its incident's arrival number and its outcome."""
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
         outer = self.strike_index, self.strike_action, self.striking
         index = self.strike_index = self.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
@@ -184,17 +184,17 @@ class RealWorld(Membership[RealMachine]):
         return index, result
 
     def schedule_timer(self, time: float, _machine: RealMachine, call: Callable[[], None]) -> None:
-        """Call something later."""
+        """Call `call` at `time`, in seconds since the run began."""
         self._nursery.start_soon(self._at, time, call)
 
     def schedule_end(self, time: float, _action: int, end: Callable[[], None]) -> None:
-        """A fault will end."""
+        """Call `end` at `time` to end a fault, or earlier if the recovery phase begins."""
         self._ends += 1
         self._pending[self._ends] = self.fault_ends.track(self, end)
         self._nursery.start_soon(self._at, time, partial(self._end, self._ends))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
-        """The fault that is striking now will end after `duration` seconds, or with the calm phase if that is 0."""
+        """End the fault being injected after `duration` seconds, or at the recovery phase if `duration` is 0."""
         guarded = partial(end_fault, self.striking, end, self.as_world())
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
@@ -204,11 +204,11 @@ class RealWorld(Membership[RealMachine]):
 
     @property
     def troubled(self) -> bool:
-        """Whether a fault has not ended."""
+        """True while any fault is active."""
         return bool(self._pending)
 
     def end_faults(self) -> None:
-        """Let every fault that has not ended end now."""
+        """End all active faults now."""
         while self._pending:
             self._end(next(iter(self._pending)))
 
@@ -216,7 +216,7 @@ class RealWorld(Membership[RealMachine]):
         await trio.sleep(max(time - self.now, 0.0))
         try:
             call()
-        except Exception as error:  # noqa: BLE001  # of a fault, which is the scenario's
+        except Exception as error:  # noqa: BLE001  # faults may be user code
             self.fail(error)
 
     def _end(self, number: int) -> None:
@@ -224,11 +224,11 @@ class RealWorld(Membership[RealMachine]):
         if end is not None:
             try:
                 end()
-            except Exception as error:  # noqa: BLE001  # of a fault, which is the scenario's
+            except Exception as error:  # noqa: BLE001  # faults may be user code
                 self.fail(error)
 
-    # -- what scenarios ask for -------------------------------------------------------------------
+    # -- interface for scenarios ------------------------------------------------------------------
 
     def tell(self, host: str, body: Value) -> None:
-        """Send a host a message from outside the world."""
+        """Send a host a message from outside the system under test."""
         self.machines[host].tell(body)

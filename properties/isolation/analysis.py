@@ -119,7 +119,7 @@ def analyse(
     unasked: list[str] = []
     # Lists reveal their version order, so an acyclic list history already has a serial order.
     if not consistent or isinstance(history, Registers):
-        undecided, unasked = _check_remaining_levels(history, suspects, level, weak=weak)
+        undecided, unasked = _check_other_levels(history, suspects, level, weak=weak)
     counts = history.findings.counts
     anomalies = history.findings.anomalies()
     kinds = dict.fromkeys(anomaly.kind for anomaly in anomalies)
@@ -130,7 +130,7 @@ def analyse(
     )
 
 
-def _check_remaining_levels(history: Transactions, suspects: Sequence[int], level: str | None, *, weak: bool) -> tuple[list[str], list[str]]:
+def _check_other_levels(history: Transactions, suspects: Sequence[int], level: str | None, *, weak: bool) -> tuple[list[str], list[str]]:
     """Record the anomalies that the dependency graph alone does not show.  Return the undecided levels and the unchecked levels.
 
     `suspects` are the nodes that may lie on a dependency cycle.

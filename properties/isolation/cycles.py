@@ -147,7 +147,8 @@ class CycleSearch:
         ]
         without_rw = ProductGraph(1, [[edge for edge in row if edge & KIND != RW] for row in edges])
         at_once = max(64, MEMORY // max(1, len(edges)))
-        closing = (one for begin in range(0, len(wanted), at_once) for one in _closing_edges(wanted[begin : begin + at_once], without_rw.successors))
+        batches = (wanted[begin : begin + at_once] for begin in range(0, len(wanted), at_once))
+        closing = (one for batch in batches for one in _closing_edges(batch, without_rw.successors))
         return _shortest_cycle(without_rw, closing)
 
     # -- real time --------------------------------------------------------------------------------------

@@ -36,7 +36,7 @@ Event: TypeAlias = tuple[int, bool]
 Edge: TypeAlias = tuple[Event, Event]
 
 
-class Justification(NamedTuple):
+class EdgeCause(NamedTuple):
     """The justification of an edge: its kind, its explanation, and the edges from which it was derived."""
 
     kind: int
@@ -44,7 +44,7 @@ class Justification(NamedTuple):
     needs: tuple[Edge, ...] = ()
 
 
-Edges: TypeAlias = Mapping[Edge, Justification]
+Edges: TypeAlias = Mapping[Edge, EdgeCause]
 """The edges that hold, each with its justification."""
 
 
@@ -55,7 +55,7 @@ class Constraint(NamedTuple):
     """
 
     edges: tuple[Edge, ...]
-    reasons: tuple[Justification, ...]
+    reasons: tuple[EdgeCause, ...]
     said: str = ""
     given: Edge | None = None
 
@@ -114,7 +114,7 @@ class ProofSearch:
     def _end(self, number: int) -> Event:
         return number, self._promise.snapshots and bool(self._commits.reads[number] and self._commits.writes[number])
 
-    def _known_edges(self) -> Iterator[tuple[Edge, Justification]]:
+    def _known_edges(self) -> Iterator[tuple[Edge, EdgeCause]]:
         """Yield the known edges: begin before commit, real time, session order, reads-from and known version order."""
         commits, history = self._commits, self._commits.history
         operations = history.operations
@@ -123,22 +123,22 @@ class ProofSearch:
         for number in self._numbers:
             begin, end = self._begin(number), self._end(number)
             if begin != end:
-                yield (begin, end), Justification(FREE, Why(""))
+                yield (begin, end), EdgeCause(FREE, Why(""))
             for other in self._numbers if self._promise.real_time else ():
                 if completed[other] < invoked[number]:
-                    yield (self._end(other), begin), Justification(REALTIME, Why(in_time(operations[other], operations[number], REALTIME)))
+                    yield (self._end(other), begin), EdgeCause(REALTIME, Why(in_time(operations[other], operations[number], REALTIME)))
             session = commits.sessions[number]
             if session in last and self._promise.sessions:
                 before = Why(in_time(operations[last[session]], operations[number], PROCESS))
-                yield (self._end(last[session]), begin), Justification(PROCESS, before)
+                yield (self._end(last[session]), begin), EdgeCause(PROCESS, before)
             last[session] = number
             for _key, writer in commits.reads[number]:
                 if writer in self._numbers:
-                    yield (self._end(writer), begin), Justification(WR, history.why(writer, number, WR))
+                    yield (self._end(writer), begin), EdgeCause(WR, history.why(writer, number, WR))
 
         for one, other in commits.versions:
             if one in self._numbers and other in self._numbers:
-                yield (self._end(one), self._begin(other)), Justification(WW, history.why(one, other, WW))
+                yield (self._end(one), self._begin(other)), EdgeCause(WW, history.why(one, other, WW))
 
     def _order_constraints(self) -> Iterator[Constraint]:
         """Yield the constraints of `polygraph.py` for each read and each other writer of its key, and for conflicting writers."""
@@ -172,7 +172,7 @@ class ProofSearch:
             for one, other in combinations(row, 2):
                 edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
                 names = self._name(one), self._name(other)
-                reasons = tuple(Justification(WW, Why(f"{a} wrote {shown(key)} before {b} did", shown(key))) for a, b in (names, names[::-1]))
+                reasons = tuple(EdgeCause(WW, Why(f"{a} wrote {shown(key)} before {b} did", shown(key))) for a, b in (names, names[::-1]))
                 yield Constraint(edges, reasons, f"{names[0]} and {names[1]} both wrote {shown(key)}, one before the other:")
 
     def _visible_writer_constraints(self, key: Value, writer: int, reader: int, other: int, *, updates: bool) -> Iterator[Constraint]:
@@ -181,15 +181,15 @@ class ProofSearch:
         after = ((self._begin(reader), self._end(other)),)
         if writer == BEGINNING:
             said = f"{name(reader)} read {what} as it was in the beginning, so {name(reader)} came before {name(other)}, which wrote it"
-            yield Constraint(after, (Justification(RW, Why(said, what)),), given=None if updates else (self._end(other), self._begin(reader)))
+            yield Constraint(after, (EdgeCause(RW, Why(said, what)),), given=None if updates else (self._end(other), self._begin(reader)))
             return
         seen = f"{name(reader)} read {what} as {name(writer)} left it"
         before = f"{name(other)} wrote {what} before {name(writer)} did: {seen}, and had seen {name(other)}"
         first = self._end(other), self._begin(writer)
-        yield Constraint((first,), (Justification(WW, Why(before, what)),), given=(self._end(other), self._begin(reader)))
+        yield Constraint((first,), (EdgeCause(WW, Why(before, what)),), given=(self._end(other), self._begin(reader)))
         if updates:
             why = Why(f"{seen} and wrote it, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}", what)
-            yield Constraint(after, (Justification(RW, why),), given=(self._end(writer), self._begin(other)))
+            yield Constraint(after, (EdgeCause(RW, why),), given=(self._end(writer), self._begin(other)))
 
     def _read_constraint(self, key: Value, writer: int, reader: int, other: int) -> Constraint:
         name, what = self._name, shown(key)
@@ -197,11 +197,11 @@ class ProofSearch:
         if writer == BEGINNING:
             found = f"{name(reader)} read {what} as it was in the beginning"
             why = Why(f"{found}, so {name(reader)} came before {name(other)}, which wrote it", what)
-            return Constraint((later,), (Justification(RW, why),))
+            return Constraint((later,), (EdgeCause(RW, why),))
         seen = f"{name(reader)} read {what} as {name(writer)} left it"
         after = f"{seen}, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}"
         before = f"{name(other)} wrote {what} before {name(writer)} did: it came before {name(reader)}, and {seen}"
-        reasons = Justification(RW, Why(after, what)), Justification(WW, Why(before, what))
+        reasons = EdgeCause(RW, Why(after, what)), EdgeCause(WW, Why(before, what))
         said = f"{seen}, so {name(other)}, which wrote it too, came after {name(reader)} or before {name(writer)}:"
         return Constraint((later, (self._end(other), self._begin(writer))), reasons, said)
 
@@ -210,7 +210,7 @@ class ProofSearch:
         what = shown(key)
         edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
         reasons = tuple(
-            Justification(WW, Why(f"{early} committed before {late} began: both wrote {what}, and {early} began before {late} committed", what))
+            EdgeCause(WW, Why(f"{early} committed before {late} began: both wrote {what}, and {early} began before {late} committed", what))
             for early, late in ((first, second), (second, first))
         )
         return Constraint(edges, reasons, f"{first} and {second} both wrote {what}, so one committed before the other began:")
@@ -231,7 +231,7 @@ class ProofSearch:
             cases = []
             for edge, reason in zip(pair.edges, pair.reasons, strict=True):
                 supposed = Why(f"{self._name(edge[0][0])} came before {self._name(edge[1][0])}, as supposed")
-                case = self._prove({**known.edges, edge: Justification(reason.kind, supposed)}, deep - 1)
+                case = self._prove({**known.edges, edge: EdgeCause(reason.kind, supposed)}, deep - 1)
                 if case is None:
                     break
                 cases.append(case)
@@ -239,9 +239,9 @@ class ProofSearch:
                 return Branch(known.edges, pair=pair, cases=(*cases,))
         return None
 
-    def _derive(self, known: Closure) -> dict[Edge, Justification]:
+    def _derive(self, known: Closure) -> dict[Edge, EdgeCause]:
         """Return the new edges that the constraints force, given the `known` edges."""
-        found: dict[Edge, Justification] = {}
+        found: dict[Edge, EdgeCause] = {}
         for pair in self._pairs:
             if any(known.reaches(*edge) for edge in pair.edges):
                 continue
@@ -342,9 +342,9 @@ class ProofFormatter:
         return tuple(found)
 
 
-def _premises(branch: Branch) -> dict[Edge, Justification]:
+def _premises(branch: Branch) -> dict[Edge, EdgeCause]:
     """Return the edges from which the branch's cycles were derived, each after its own premises."""
-    found: dict[Edge, Justification] = {}
+    found: dict[Edge, EdgeCause] = {}
     for case in branch.cases:
         found.update(_premises(case))
     for edge in branch.cycle:
@@ -352,7 +352,7 @@ def _premises(branch: Branch) -> dict[Edge, Justification]:
     return {edge: reason for edge, reason in found.items() if edge not in branch.cycle}
 
 
-def _gather(edges: Edges, edge: Edge, found: dict[Edge, Justification]) -> None:
+def _gather(edges: Edges, edge: Edge, found: dict[Edge, EdgeCause]) -> None:
     if edge not in found:
         for one in edges[edge].needs:
             _gather(edges, one, found)

@@ -105,7 +105,9 @@ class Isolation:
         analysis = self._analyse(chosen, self.level)
         if self.level in analysis.ruled_out:
             # Users want to know which levels do hold, but deciding that is slow on long histories.
-            return self._invalid(self._analyse(chosen, None) if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT else analysis, chosen)
+            if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT:
+                analysis = self._analyse(chosen, None)
+            return self._invalid(analysis, chosen)
         if analysis.ambiguous:
             return Verdict(self.name, Status.UNKNOWN, self._ambiguity_reason(analysis, chosen))
         if self.level in analysis.undecided:
@@ -119,7 +121,8 @@ class Isolation:
     def _analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
         assumed = {"sequential_keys": self.sequential_keys, "linearizable_keys": self.linearizable_keys}
         if self.initial_value is not None:
-            operations = [replace(one, argument=self._normalize_initial(one.argument), result=self._normalize_initial(one.result)) for one in operations]
+            normalize = self._normalize_initial
+            operations = [replace(one, argument=normalize(one.argument), result=normalize(one.result)) for one in operations]
         return analyse(operations, self.workload, **assumed, level=level)
 
     def _normalize_initial(self, parts: Value) -> Value:

@@ -177,7 +177,7 @@ class _Group:
                 self.first.setdefault(key, number)
         for (small, one), (large, other) in pairwise(zip(self._shown, self.reads, strict=True)):
             if alone := small & ~large:
-                findings.note("long-fork", partial(_describe_fork, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other)
+                findings.note("long-fork", partial(_fork_text, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other)
 
     def _keys_in(self, shown: int) -> list[Value]:
         return [key for place, key in enumerate(self.keys) if shown >> place & 1]
@@ -249,7 +249,7 @@ def _compare_groups(one: _Group, other: _Group, keys: AbstractSet[Value], findin
         if highest is not None and alike[0][1] < highest[1]:
             # One group sees the first key without the second, and the other group sees the reverse.
             first, second = one.reads[highest[0]], other.reads[alike[0][1]]
-            findings.note("long-fork", partial(_describe_fork, first, second, [highest[3]], [alike[0][3]]), first, second)
+            findings.note("long-fork", partial(_fork_text, first, second, [highest[3]], [alike[0][3]]), first, second)
             return
         if highest is None or alike[-1][1] > highest[1]:
             highest = alike[-1]
@@ -259,6 +259,6 @@ def _is_read(told: Any) -> bool:
     return told.__class__ is tuple and bool(told) and told[0].__class__ is tuple and bool(told[0]) and told[0][0] == "r"
 
 
-def _describe_fork(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
+def _fork_text(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
     x, y = (min(map(render, keys)) for keys in (first, second))
     return f"{ended(one)} shows {x} and not {y}, and {ended(other)} shows {y} and not {x}"

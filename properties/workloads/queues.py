@@ -87,7 +87,7 @@ class TotalQueue(Workload):
                 if put[value] == 0:
                     self._note_unexpected(value, take, failed.get(value), findings)
                 elif self.exactly_once:
-                    before = self._earlier_operations(value, operations, takes, take) if findings.wants("duplicate") else ()
+                    before = self._operations_on(value, operations, takes, take) if findings.wants("duplicate") else ()
                     self._note_duplicate(value, before, take, taken[value], findings)
                 else:
                     repeated[value] = None
@@ -131,7 +131,7 @@ class TotalQueue(Workload):
                 dequeue,
             )
 
-    def _earlier_operations(self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation) -> list[Operation]:
+    def _operations_on(self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation) -> list[Operation]:
         """Return the enqueues and earlier dequeues of `value`, up to the dequeue `last`."""
         enqueues = (one for one in operations if one.function == "enqueue" and one.invoked < (last.completed or 0))
         put = [one for one in enqueues if one.argument == value and one.outcome is not FAIL]

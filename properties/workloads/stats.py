@@ -21,7 +21,7 @@ from .workload import Workload
 
 __all__ = ["Stats", "UnhandledErrors", "error_class"]
 
-MAX_LISTED = 12
+LISTED = 12
 """The maximum number of functions or error classes listed."""
 
 
@@ -57,7 +57,7 @@ class Stats(Workload):
         for function, by_end in counts.items():
             if not by_end[OK] and function not in self.hopeless:
                 findings.note("never-ok", partial(_describe_never_ok, function, by_end), first[function])
-        summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:MAX_LISTED])
+        summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:LISTED])
         return findings.verdict() if findings else self._valid(f"{counted(len(operations), 'operation')}: {summary}")
 
 
@@ -103,8 +103,8 @@ class UnhandledErrors(Workload):
                 return findings.verdict()
         if not ordered:
             return self._valid("no operation ended with an error of unknown consequence")
-        summary = "; ".join(f"{kind} {counted(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:MAX_LISTED])
-        more = f"; and {len(ordered) - MAX_LISTED} more kinds" if len(ordered) > MAX_LISTED else ""
+        summary = "; ".join(f"{kind} {counted(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:LISTED])
+        more = f"; and {len(ordered) - LISTED} more kinds" if len(ordered) > LISTED else ""
         return self._valid(f"operations of unknown outcome ended with {summary}{more}")
 
 

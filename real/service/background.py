@@ -1,4 +1,4 @@
-"""Processes in service that outlive the command that started them, and how they are ended."""
+"""Start and stop service processes that outlive the command that started them."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from .lifecycle import ServiceError
 __all__ = ["holder", "start", "stop"]
 
 LOOK = 0.02
-"""Seconds between two looks at a process."""
+"""The seconds between polls of a process."""
 
 
 def start(command: Sequence[str], output: Path, is_up: Callable[[], bool], timeout: float) -> int:
-    """Start a process in a session of its own, with its output behind what is in a file; its id, as soon as it `is_up`.
+    """Start `command` in a new session, appending its output to the file `output`.  Return its pid once `is_up()` is true.
 
     Raises:
-        ServiceError: it ended at once, or is not up in time.
+        ServiceError: The process exited, or was not up within `timeout` seconds.
     """
     with output.open("ab") as file:
         begin = file.tell()
@@ -30,17 +30,17 @@ def start(command: Sequence[str], output: Path, is_up: Callable[[], bool], timeo
     until = time.monotonic() + timeout
     while not is_up():
         if process.poll() is not None:
-            said = output.read_bytes()[begin:].decode("utf-8", "replace").strip()
-            raise ServiceError(said.rpartition("\n")[2] or f"the process ended with code {process.returncode}; see {output}")
+            printed = output.read_bytes()[begin:].decode("utf-8", "replace").strip()
+            raise ServiceError(printed.rpartition("\n")[2] or f"the process ended with code {process.returncode}; see {output}")
         if time.monotonic() > until:
             raise ServiceError(f"process {process.pid} has been started, but does not answer after {timeout:g} s; see {output}")
         time.sleep(LOOK)
-    process.returncode = 0  # it is nobody's child from now on, and Python need not complain of that
+    process.returncode = 0  # detach, so that Popen does not warn about a running child
     return process.pid
 
 
 def holder(lock: Path) -> int | None:
-    """The process that holds the lock of a folder, or None."""
+    """Return the pid of the process that holds the lock file, or None."""
     try:
         descriptor = os.open(lock, os.O_RDONLY)
     except FileNotFoundError:
@@ -48,20 +48,20 @@ def holder(lock: Path) -> int | None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        told = os.read(descriptor, 20).strip()
-        return int(told) if told.isdigit() else None
+        pid_text = os.read(descriptor, 20).strip()
+        return int(pid_text) if pid_text.isdigit() else None
     finally:
         os.close(descriptor)
     return None
 
 
 def stop(lock: Path, timeout: float, *, force: bool = False) -> int | None:
-    """End the process that holds a lock, and wait until it has ended.  Return its id, or None if there is none.
+    """Stop the process that holds `lock` and wait for it to exit.  Return its pid, or None if no process holds the lock.
 
-    The signal is SIGTERM, or SIGKILL with `force`.  A hung process reacts to SIGKILL only.
+    The signal is SIGTERM, or SIGKILL with `force`.  A hung process reacts only to SIGKILL.
 
     Raises:
-        ServiceError: it does not end in time.
+        ServiceError: The process did not exit within `timeout` seconds.
     """
     process = holder(lock)
     if process is None:

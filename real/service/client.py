@@ -1,7 +1,6 @@
-"""A client of processes in service: plain sockets, since whoever asks one question needs no event loop.
+"""A blocking client for service processes.  It uses plain sockets, because single requests need no event loop.
 
-What went wrong is told apart by what may have happened: `UnreachableError` and `RefusedError` mean that nothing did, `NoAnswerError` that
-nobody knows.
+`UnreachableError` and `RefusedError` mean that the request had no effect.  `NoAnswerError` means that its outcome is unknown.
 """
 
 from __future__ import annotations
@@ -24,23 +23,23 @@ _PIECE = 1 << 18
 
 
 class UnreachableError(Exception):
-    """Nobody answers at an address; the request was not sent."""
+    """The expected process could not be reached, so the request was not sent."""
 
 
 class SilentError(UnreachableError):
-    """The kernel accepted the connection, but the process sent no greeting: it is stopped, stuck or overloaded."""
+    """The kernel accepted the connection, but the process sent no greeting.  It is paused, hung or overloaded."""
 
 
 class RefusedError(Exception):
-    """The process does not do this for this client: says why."""
+    """The process rejected the request.  The message gives the reason."""
 
 
 class NoAnswerError(Exception):
-    """The request was sent, and no answer came in time: nobody knows what became of it."""
+    """The request was sent but no answer arrived, so its outcome is unknown."""
 
 
 class Connection:
-    """A connection to one process.  `cluster` is the name that its cluster must have, and `name`, if given, its own."""
+    """A connection to one process.  The process must belong to `cluster` and, if `name` is given, have that name."""
 
     def __init__(self, address: Address, cluster: str, signer: Signer | None = None, *, timeout: float = 1.0, name: str = "") -> None:
         self._signer = signer
@@ -68,11 +67,11 @@ class Connection:
             raise UnreachableError(f"{self._greeting.name} listens at {address}, not {name}")
 
     def ask(self, body: Value, *, timeout: float) -> Value:
-        """The answer to a request, signed if there is a signer.
+        """Send a request and return the answer.  The request is signed if the connection has a signer.
 
         Raises:
-            RefusedError: certainly nothing happened.
-            NoAnswerError: nobody knows.
+            RefusedError: The process rejected the request.
+            NoAnswerError: The request timed out or the connection broke, so the outcome is unknown.
         """
         self._number += 1
         data = encode(body)
@@ -108,7 +107,7 @@ class Connection:
         return body
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._socket.close()
 
     def __enter__(self) -> Self:

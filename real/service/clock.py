@@ -1,4 +1,4 @@
-"""The time of day, as people write it and as programs count it: seconds since 1970."""
+"""Parse and format wall-clock times, which are held as seconds since the Unix epoch."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ _DURATION = re.compile(r"(\d+(?:\.\d+)?)([smhd])")
 
 
 def now() -> float:
-    """The time, as this machine believes."""
+    """Return this machine's current time in seconds since the Unix epoch."""
     return time.time()
 
 
 def parse_duration(text: str) -> float:
-    """Seconds of `90s`, `15m`, `24h` or `3d`.
+    """Convert a duration such as `90s`, `15m`, `24h` or `3d` to seconds.
 
     Raises:
-        ValueError: it is none.
+        ValueError: `text` is not a duration.
     """
     match = _DURATION.fullmatch(text)
     if match is None:
@@ -31,10 +31,10 @@ def parse_duration(text: str) -> float:
 
 
 def parse_moment(text: str) -> float:
-    """A moment: so long ago (`2h`), or a date and time with its offset (`2026-03-01T02:15Z`).
+    """Convert an age (`2h` for two hours ago) or an ISO time (`2026-03-01T02:15Z`) to seconds since the epoch.
 
     Raises:
-        ValueError: it is none, or says no offset.
+        ValueError: `text` is neither, or has no time zone.
     """
     with suppress(ValueError):
         return now() - parse_duration(text)
@@ -48,5 +48,5 @@ def parse_moment(text: str) -> float:
 
 
 def written(moment: float) -> str:
-    """A moment in UTC, to the second."""
+    """Format a time as ISO 8601 in UTC, to the second."""
     return datetime.fromtimestamp(moment, UTC).isoformat(timespec="seconds").replace("+00:00", "Z")

@@ -1,8 +1,8 @@
-"""The disk of a process in service: a folder, and a memory of how much was durable in it.
+"""The disk of a service process: a folder, plus a record of how much of each log was synced.
 
-A log that is cut in the middle of a record looks like one whose last write was torn by a power loss, which is normal and mended in silence.
-But a file that has become *shorter than it was when it was last synced* has lost what this process has promised to others: if it went on, a
-majority could forget.  So the synced sizes of logs are noted beside the data every second, and compared at the next start.
+A log that ends in the middle of a record looks like a normal torn write, which is repaired automatically.  But a log that is shorter than
+at its last sync has lost acknowledged data.  If the process continued, a majority could forget that data.  The synced sizes are therefore
+saved every second and compared at the next start.
 """
 
 from __future__ import annotations
@@ -21,35 +21,35 @@ from .status_log import Journal
 __all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
 
 LOG = ".wal"
-"""How the names of logs end: files that only grow, or are replaced as a whole."""
+"""The suffix of log files, which are only appended to or replaced whole."""
 
 MARKS = "marks.json"
-"""Beside the data: how much of its logs was durable."""
+"""The name of the file, next to the data folder, that stores the synced size of each log."""
 
 _Marks = dict[str, tuple[int, int]]
 
 
 class LargeDisk(RealDisk):
-    """Files below `root`, of which there may be a hundred thousand in one directory."""
+    """A `RealDisk` that is tuned for directories with a hundred thousand files."""
 
     def __init__(self, root: Path) -> None:
-        super().__init__(root, _nothing)
+        super().__init__(root, _ignore_boundaries)
         self._named: set[Path] = set()
-        """Directories whose own name is durable."""
+        """The directories whose own entry has already been synced."""
 
     async def fsync_directory(self, path: str = "") -> None:
-        """Make names durable; that of the directory itself only once, since it stays."""
+        """Make a directory's entries durable.  Sync its own entry and its ancestors' only the first time."""
         folder = await self._begin("fsync_directory", path)
         while not folder.is_dir():
             folder = folder.parent
         await trio.to_thread.run_sync(_sync, folder)
         while folder != self._root and folder not in self._named:
             await trio.to_thread.run_sync(_sync, folder.parent)
-            self._named.add(folder)  # only now: others rely on it
+            self._named.add(folder)  # only after the sync, because other tasks rely on it
             folder = folder.parent
 
     def _tidy(self, folder: Path) -> None:
-        """Directories without a file below are not there.  To try to remove them costs less than to look whether they are empty."""
+        """Remove `folder` and its ancestors while they are empty.  Trying `rmdir` is cheaper than listing a directory."""
         with suppress(OSError):
             while folder != self._root:
                 folder.rmdir()
@@ -57,30 +57,30 @@ class LargeDisk(RealDisk):
                 folder = folder.parent
 
     async def list(self, path: str = "") -> Sequence[str]:
-        """The names in a directory, sorted."""
+        """Return the sorted names in a directory, or [] if it does not exist."""
         folder = await self._begin("list", path)
         try:
-            return sorted(os.listdir(folder))  # noqa: PTH208  # a store has a hundred thousand names
+            return sorted(os.listdir(folder))  # noqa: PTH208  # faster than pathlib on large directories
         except FileNotFoundError:
             return []
 
 
 class FreshDisk(LargeDisk):
-    """A disk that is filled before anybody uses it, and made durable once, by `finish`."""
+    """A disk for initial loading, which skips all syncs until `finish`."""
 
     async def fsync(self, path: str) -> None:
-        """Later."""
+        """Do nothing.  `finish` syncs everything."""
 
     async def fsync_directory(self, path: str = "") -> None:
-        """Later."""
+        """Do nothing.  `finish` syncs everything."""
 
     def finish(self) -> None:
-        """Make everything durable."""
+        """Make all writes durable."""
         os.sync()
 
 
 class ServiceDisk(LargeDisk):
-    """Files below `root`; `marks` is the file with the synced sizes."""
+    """A disk under `root` that tracks the synced size of each log in the file `marks`."""
 
     def __init__(self, root: Path, marks: Path, journal: Journal) -> None:
         super().__init__(root)
@@ -90,7 +90,7 @@ class ServiceDisk(LargeDisk):
         self._noted: _Marks = {}
 
     def losses(self) -> dict[str, str]:
-        """The logs that have become shorter than they were, and what is wrong with each, as a sentence.  Asked once, at the start."""
+        """Return an error message for each log that is shorter than its recorded synced size.  Call this once, at startup."""
         try:
             noted = msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
         except FileNotFoundError:
@@ -106,7 +106,7 @@ class ServiceDisk(LargeDisk):
         return lost
 
     def note(self) -> None:
-        """Write the sizes down, if they have changed.  Where that fails those of before hold as well, and the next call tries again."""
+        """Save the synced sizes if they changed.  If saving fails, the old sizes remain valid and the next call retries."""
         if self._synced != self._noted:
             draft = self._marks.with_name(f"{self._marks.name}.new")
             with suppress(OSError):
@@ -115,31 +115,31 @@ class ServiceDisk(LargeDisk):
                 self._noted = dict(self._synced)
 
     async def fsync(self, path: str) -> None:
-        """Make content durable."""
-        # Taken before, as others may write on meanwhile.
+        """Make a file's contents durable, and remember the size of a log."""
+        # Read the size first, because other tasks may append during the sync.
         found = self._stat(path) if path.endswith(LOG) else None
         await super().fsync(path)
         if found is not None:
             self._synced[path] = found
 
     async def truncate(self, path: str, size: int) -> None:
-        """Cut or extend.  That the end of a log is cut is written down: it is a repair."""
+        """Shrink or extend a file.  Shrinking a log is reported in the status log as a repair."""
         found = self._stat(path)
         await super().truncate(path, size)
         if path.endswith(LOG) and found is not None and size < found[1]:
             self._journal.write("repaired", file=path, how=f"its last write was torn: {found[1] - size} bytes were cut off")
 
     def _stat(self, path: str) -> tuple[int, int] | None:
-        """Which file it is, and its size."""
+        """Return a file's inode number and size, or None if it does not exist."""
         try:
-            found = os.stat(self._path(path))  # noqa: PTH116  # once for every sync
+            found = os.stat(self._path(path))  # noqa: PTH116  # faster than pathlib, and runs on every sync
         except FileNotFoundError:
             return None
         return found.st_ino, found.st_size
 
 
-def _nothing(*_boundaries: str) -> None:
-    """Where a real run would ask whether a fault strikes here."""
+def _ignore_boundaries(*_boundaries: str) -> None:
+    """Ignore an injection point.  Services have no fault injection."""
 
 
 def _sync(folder: Path) -> None:

@@ -1,7 +1,7 @@
-"""The Host protocol in service: messages over links and door, a folder for a disk, the system's clock.
+"""The `Host` protocol for a service process, over authenticated connections, a folder and the system clock.
 
-Programs get what a simulated host gives them.  What is different: there is no world that watches, so kill points do nothing, and what
-is observed goes to the journal; and clients are not hosts, so an answer to one goes back on the connection on which it asked.
+It differs from a simulated host in three ways.  Kill points do nothing.  Observations go to the status log.  Clients are not hosts, so a
+reply returns on the connection that carried the request.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ from .wire import Dialect, WireError, decode, encode
 
 __all__ = ["SERVICE", "Identity", "ServiceHost", "UnknownMember"]
 
-PLAIN, REQUEST, REPLY, SIGN_OF_LIFE = 0, 1, 2, 3
+PLAIN, REQUEST, REPLY, HEARTBEAT = 0, 1, 2, 3
 
 BEAT = 1.0
-"""Seconds between two signs of life, by which every member knows of every other whether it can be heard."""
+"""The seconds between heartbeats, which show each member which other members it can hear."""
 
 SERVICE = ("service",)
-"""The request that the host answers itself: how the process is."""
+"""The status request, which the host answers without involving the program."""
 
 
-class UnknownMember(LookupError):  # noqa: N818  # as the simulator's UnknownHost, which takes half a second to import
-    """A message was sent to a name that is no member's."""
+class UnknownMember(LookupError):  # noqa: N818  # mirrors UnknownHost, which is slow to import
+    """A message was addressed to a name that is not a cluster member."""
 
 
 class Identity(NamedTuple):
-    """Who a process is.
+    """The configuration of a service process.
 
-    `system` are the names that `peers` has, its own included; `data` is the folder that is its disk; `incarnation` counts its starts.
+    `system` lists this process and its peers.  `data` is the folder that serves as its disk.  `incarnation` counts its starts.
     """
 
     name: str
@@ -55,7 +55,7 @@ class Identity(NamedTuple):
 
 
 class ServiceMessage:
-    """A message as the program sees it."""
+    """A received message, with a function that sends the reply."""
 
     def __init__(self, sender: str, body: Value, reply: Callable[[Value], None]) -> None:
         self.sender = sender
@@ -64,7 +64,7 @@ class ServiceMessage:
 
 
 class ServiceHost:
-    """One incarnation of a process in service."""
+    """One incarnation of a service process."""
 
     def __init__(self, identity: Identity, rules: Rules, journal: Journal, dialect: Dialect | None = None) -> None:
         self.name = identity.name
@@ -88,31 +88,31 @@ class ServiceHost:
         self._begun = trio.current_time()
         self._members = identity.cluster.members
         self._dialect = dialect
-        self._requests = randbits(62)  # an answer to an earlier incarnation finds nobody who waits for it
+        self._requests = randbits(62)  # random, so replies to an earlier incarnation match no request
         self._waiting: dict[int, _Waiting] = {}
         self._put, self._inbox = trio.open_memory_channel[ServiceMessage](float("inf"))
 
     # -- messages ---------------------------------------------------------------------------------
 
     def send(self, to: str, body: Value) -> None:
-        """Send a plain message; see the Host protocol."""
+        """Send a message without waiting for a reply."""
         self._transmit(to, PLAIN, 0, body)
 
     def _transmit(self, to: str, form: int, request: int, body: Value) -> None:
         if to == self.name:
             self._from_member(to, (form, request, encode(body, self._dialect)))
         elif to in self._members:
-            # The body is encoded by itself, since only as a whole may it be one of the dialect's structs.
+            # Encode the body separately, because a dialect applies only to a top-level value.
             self.links.send(to, encode((form, request, encode(body, self._dialect))))
         else:
             raise UnknownMember(f"{self.name} sends to {to!r}, but its cluster has only {', '.join(self._members)}")
 
     async def receive(self) -> ServiceMessage:
-        """The next message; see the Host protocol."""
+        """Wait for the next message and return it."""
         return await self._inbox.receive()
 
     async def request(self, to: str, body: Value, *, timeout: float) -> Value:
-        """Send and wait for the reply; see the Host protocol."""
+        """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
         self._requests += 1
         number = self._requests
         waiting = self._waiting[number] = _Waiting(to)
@@ -131,7 +131,7 @@ class ServiceHost:
             case _:
                 raise WireError("a member's message has no form")
         waiting = self._waiting.get(request)
-        if form == SIGN_OF_LIFE:
+        if form == HEARTBEAT:
             return
         if form != REPLY:
             reply = partial(self._transmit, sender, REPLY if form == REQUEST else PLAIN, request)
@@ -147,8 +147,8 @@ class ServiceHost:
             self._put.send_nowait(ServiceMessage(signer, body, reply))
 
     async def beat(self) -> None:
-        """Give signs of life, until cancelled."""
-        nothing = encode((SIGN_OF_LIFE, 0, encode(None)))
+        """Send heartbeats and save the synced log sizes every `BEAT` seconds, until cancelled."""
+        nothing = encode((HEARTBEAT, 0, encode(None)))
         while True:
             for name in self._members:
                 if name != self.name:
@@ -156,19 +156,19 @@ class ServiceHost:
             self.disk.note()
             await trio.sleep(BEAT)
 
-    # -- telling ----------------------------------------------------------------------------------
+    # -- reporting --------------------------------------------------------------------------------
 
     def observe(self, **values: Value) -> None:
-        """Say something of this host; see the Host protocol."""
+        """Record named values of this host's state in the status log."""
         self.journal.observe(values)
 
     def sometimes(self, name: str, condition: object = True) -> None:
-        """Do nothing: conditions are counted over many simulated runs."""
+        """Do nothing.  These conditions are counted only in simulated runs."""
 
     def report(self) -> Value:
-        """What `SERVICE` is answered with, also while the program is still reading its disk: pairs of names and values.
+        """Return the answer to the `SERVICE` request as (name, value) pairs.  It is available while the program is still starting.
 
-        `heard` has the seconds since each other member was last heard, or None if it has not been heard yet.
+        `heard` gives the seconds since the last message from each other member, or None if there was none.
         """
         now, heard = trio.current_time(), self.door.heard
         others = sorted(name for name in self._members if name != self.name)
@@ -181,11 +181,11 @@ class ServiceHost:
         )
 
     async def killpoint(self, name: str) -> None:
-        """Nothing: nobody aims at a process in service."""
+        """Do nothing.  Services have no fault injection."""
 
 
 class _Waiting:
-    """A request that has not been answered yet."""
+    """A request that is waiting for its reply."""
 
     def __init__(self, asked: str) -> None:
         self.asked = asked

@@ -1,7 +1,7 @@
-"""A process in service from its start to its end.
+"""The startup and shutdown of a service process.
 
-A folder belongs to one process at a time: it holds a lock that the kernel takes back from whoever dies.  SIGTERM and SIGINT end the
-program where it waits; what it has answered for is on disk by then, so that stopping is a kill with better manners.
+One process at a time owns a folder, through a lock that the kernel releases when the process dies.  SIGTERM and SIGINT cancel the program
+at its next checkpoint.  Acknowledged data is already on disk, so a stop needs no more cleanup than a kill.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ from .protocol import Address
 
 __all__ = ["ServiceError", "live", "locked"]
 
-PATIENCE = 5.0
-"""Seconds in which a port must become free."""
+BIND_TIMEOUT = 5.0
+"""The seconds to wait for the port to become free."""
 
 RETRY = 0.05
 
 
 class ServiceError(ValueError):
-    """A process cannot be in service here: says why."""
+    """A service process cannot start or stop.  The message gives the reason."""
 
 
 @contextmanager
 def locked(path: Path) -> Iterator[None]:
-    """Hold the lock of a folder, whose file tells who does.
+    """Hold an exclusive lock on the file `path`, and write this process's pid into it.
 
     Raises:
-        ServiceError: another process holds it.
+        ServiceError: Another process holds the lock.
     """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -53,25 +53,25 @@ def locked(path: Path) -> Iterator[None]:
 
 
 async def live(program: Program, host: ServiceHost, address: Address, ready: Callable[[], None]) -> signal.Signals | None:
-    """Run a program until it ends, fails, or the process is told to stop: the signal that said so, or None.
+    """Run `program` until it returns, raises or is stopped by a signal.  Return that signal, or None.
 
-    `address` is where to listen; `ready` is called as soon as the process does.
+    `ready` is called once the process is listening on `address`.
 
     Raises:
-        ServiceError: somebody else listens there.
+        ServiceError: The process cannot listen on `address`.
     """
     listeners = await _listeners(address)
-    told: list[signal.Signals] = []
+    received: list[signal.Signals] = []
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         async with trio.open_nursery() as nursery:
 
-            async def obey() -> None:
+            async def handle_signals() -> None:
                 async for number in signals:
-                    told.append(signal.Signals(number))
-                    host.journal.write("stop", signal=told[0].name)
+                    received.append(signal.Signals(number))
+                    host.journal.write("stop", signal=received[0].name)
                     nursery.cancel_scope.cancel()
 
-            nursery.start_soon(obey)
+            nursery.start_soon(handle_signals)
             await nursery.start(host.links.run)
             nursery.start_soon(host.beat)
             nursery.start_soon(trio.serve_listeners, host.door.serve, listeners)
@@ -80,12 +80,12 @@ async def live(program: Program, host: ServiceHost, address: Address, ready: Cal
             await program(host)
             host.journal.write("end")
             nursery.cancel_scope.cancel()
-    return told[0] if told else None
+    return received[0] if received else None
 
 
 async def _listeners(address: Address) -> list[trio.SocketListener]:
-    """Listen; a port that a predecessor is still giving back is waited for."""
-    until = trio.current_time() + PATIENCE
+    """Listen on `address`, retrying while a previous process releases the port."""
+    until = trio.current_time() + BIND_TIMEOUT
     while True:
         try:
             return [*await trio.open_tcp_listeners(address.port, host=address.host)]

@@ -1,7 +1,7 @@
-"""Who connects to a process in service, and what becomes of it: messages of members, requests of clients.
+"""Handle a service's incoming connections: messages from members and requests from clients.
 
-What a client may ask is the program's to say (`Permission`): some things anybody, some only an operator, whose signature is checked here,
-and all that members say to each other nobody else.  What is refused is written down, and the connection closed.
+The program assigns each client request a `Permission`.  It may be open to all, need an operator's signature, or be reserved for members.  A
+rejected request is logged and its connection is closed.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ from .wire import LONGEST, REQUEST, Frames, WireError, decode, encode, frame
 __all__ = ["Door", "Permission", "Rules"]
 
 STRANGERS = 10.0
-"""Seconds in which a new connection must say something."""
+"""The seconds within which a new connection must send its first frame."""
 
 CONNECTIONS = 512
-"""Connections of clients at the same time; who comes then is told to come again."""
+"""The maximum number of concurrent client connections.  Further clients are asked to retry."""
 
 AT_ONCE = 64
-"""Requests of one connection that are worked on at the same time; the next ones wait in the network."""
+"""The maximum number of concurrent requests per connection.  Later requests stay unread."""
 
 _PIECE = 65536
 
 
 class Permission(Enum):
-    """Who may ask for something."""
+    """The level of access that a client request needs."""
 
     ANYBODY = "anybody"
     OPERATOR = "operator"
@@ -46,24 +46,24 @@ class Permission(Enum):
 
 
 class Rules(Protocol):
-    """What clients may ask of a program."""
+    """A program's access policy for client requests."""
 
     def permission(self, body: Value) -> Permission:
-        """Who may ask this."""
+        """Return the permission that the request `body` needs."""
         ...
 
 
 CLIENT = "client"
-"""The sender of what nobody signed."""
+"""The sender name of an unsigned request."""
 
 _opening = msgspec.msgpack.Decoder(Introduction | Ask).decode
 _request = msgspec.msgpack.Decoder(Ask).decode
 
 
 class Door:
-    """Lets connections in, and serves them.
+    """The server that authenticates and serves incoming connections.
 
-    `from_member` is called with a member's name and its message; `from_client` with what was asked and a function that takes the answer.
+    `from_member(name, message)` receives members' messages.  `from_client(signer, request, reply)` receives clients' requests.
     """
 
     def __init__(
@@ -89,22 +89,22 @@ class Door:
         self.heard: dict[str, float] = {}
 
     async def serve(self, stream: trio.SocketStream) -> None:
-        """One connection, to its end."""
+        """Serve one connection until it closes."""
         greeting = greeting_of(self._cluster.name, self._name)
         frames = Frames(REQUEST)
-        # A client whose machine has lost its power says nothing more, and would keep its place for ever.
+        # Without keepalive, a client that lost power would hold its connection slot forever.
         stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         try:
             with trio.fail_after(STRANGERS):
                 await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
-                data = await _next(stream, frames)
+                data = await _next_frame(stream, frames)
             if data is None:
                 return
             match _opening(data):
                 case Introduction(name, nonce, proof):
-                    await self._member(stream, greeting, frames, name, nonce, proof)
+                    await self._serve_member(stream, greeting, frames, name, nonce, proof)
                 case ask:
-                    await self._client(stream, greeting, frames, ask)
+                    await self._serve_client(stream, greeting, frames, ask)
         except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError):
             return
         except (WireError, msgspec.MsgspecError) as error:
@@ -118,7 +118,9 @@ class Door:
 
     # -- members --------------------------------------------------------------------------------------
 
-    async def _member(self, stream: trio.SocketStream, greeting: Greeting, frames: Frames, name: str, nonce: bytes, proof: bytes) -> None:
+    async def _serve_member(
+        self, stream: trio.SocketStream, greeting: Greeting, frames: Frames, name: str, nonce: bytes, proof: bytes
+    ) -> None:
         secret = self._cluster.secret
         expected = member_proof(secret, "member", greeting, name, nonce)
         if name not in self._cluster.members or not hmac.compare_digest(proof, expected):
@@ -127,7 +129,7 @@ class Door:
         await stream.send_all(frame(member_proof(secret, "listener", greeting, name, nonce)))
         checksums = Checksums(member_proof(secret, "messages", greeting, name, nonce))
         frames.limit = LONGEST
-        while (data := await _next(stream, frames)) is not None:
+        while (data := await _next_frame(stream, frames)) is not None:
             body = data[CHECKSUM_SIZE:]
             if not hmac.compare_digest(data[:CHECKSUM_SIZE], checksums.next(body)):
                 self._refuse(stream, "a message was changed on its way", member=name)
@@ -137,7 +139,7 @@ class Door:
 
     # -- clients --------------------------------------------------------------------------------------
 
-    async def _client(self, stream: trio.SocketStream, greeting: Greeting, frames: Frames, ask: Ask) -> None:
+    async def _serve_client(self, stream: trio.SocketStream, greeting: Greeting, frames: Frames, ask: Ask) -> None:
         answers = _Answers(stream)
         if self._clients >= CONNECTIONS:
             await stream.send_all(answers.frame(ask.number, REFUSED, "too many clients are connected; try again later"))
@@ -149,15 +151,15 @@ class Door:
                 number = 0
                 while True:
                     body = decode(ask.body)
-                    why = "it was sent a second time" if ask.number <= number else self._objection(greeting, ask, body)
+                    why = "it was sent a second time" if ask.number <= number else self._check_permission(greeting, ask, body)
                     if why:
-                        self._refuse(stream, why, asked=_asked(body), signer=ask.signer or "nobody")
+                        self._refuse(stream, why, asked=_request_name(body), signer=ask.signer or "nobody")
                         answers.end(ask.number, why)
                         return
                     number = ask.number
                     await answers.room()
                     self._from_client(ask.signer or CLIENT, body, answers.expect(number))
-                    data = await _next(stream, frames)
+                    data = await _next_frame(stream, frames)
                     if data is None:
                         nursery.cancel_scope.cancel()
                         return
@@ -165,8 +167,8 @@ class Door:
         finally:
             self._clients -= 1
 
-    def _objection(self, greeting: Greeting, ask: Ask, body: Value) -> str:
-        """Why a request is not carried out, or nothing."""
+    def _check_permission(self, greeting: Greeting, ask: Ask, body: Value) -> str:
+        """Return the reason to reject a request, or "" if it is allowed."""
         permission = self._rules.permission(body)
         if permission is Permission.ANYBODY:
             return ""
@@ -183,7 +185,7 @@ class Door:
 
 
 class _Answers:
-    """Answers of one connection, sent as they come."""
+    """The outgoing answers of one connection, sent in the order in which they are ready."""
 
     def __init__(self, stream: trio.SocketStream) -> None:
         self._stream = stream
@@ -191,11 +193,11 @@ class _Answers:
         self._put, self._take = trio.open_memory_channel[bytes](AT_ONCE + 1)
 
     async def room(self) -> None:
-        """Wait until fewer than `AT_ONCE` requests are open."""
+        """Wait until fewer than `AT_ONCE` requests are open, and reserve a slot."""
         await self._room.acquire()
 
     def expect(self, number: int) -> Callable[[Value], None]:
-        """The function that takes the answer to a request; a second answer is dropped."""
+        """Return the reply function for a request.  It ignores every call after the first."""
         unanswered = [number]
 
         def answer(body: Value) -> None:
@@ -205,31 +207,31 @@ class _Answers:
         return answer
 
     def end(self, number: int, why: str) -> None:
-        """Refuse a request, and send nothing after that."""
+        """Send a refusal as the connection's last answer."""
         self._send(self.frame(number, REFUSED, why))
         self._put.close()
 
     def _send(self, answer: bytes) -> None:
-        with suppress(trio.BrokenResourceError, trio.ClosedResourceError):  # the connection has ended meanwhile
+        with suppress(trio.BrokenResourceError, trio.ClosedResourceError):  # the connection has closed
             self._put.send_nowait(answer)
 
     async def run(self) -> None:
-        """Send until `end`."""
+        """Send queued answers until `end` is called."""
         async for answer in self._take:
             await self._stream.send_all(answer)
             self._room.release()
 
     @staticmethod
     def frame(number: int, form: str, body: Value) -> bytes:
-        """The frame of an answer.  One that is too long for any is a refusal, and no reason for the program to fail."""
+        """Encode an answer as a frame.  An answer that cannot be encoded becomes a refusal, so the program does not crash."""
         try:
             return frame(msgspec.msgpack.encode(Answer(number, form, encode(body))))
         except WireError as error:
             return frame(msgspec.msgpack.encode(Answer(number, REFUSED, encode(str(error)))))
 
 
-async def _next(stream: trio.SocketStream, frames: Frames) -> bytes | None:
-    """The next frame, or None if the other side has closed."""
+async def _next_frame(stream: trio.SocketStream, frames: Frames) -> bytes | None:
+    """Return the next frame, or None if the peer closed the connection."""
     while (body := frames.take()) is None:
         data = await stream.receive_some(_PIECE)
         if not data:
@@ -238,8 +240,8 @@ async def _next(stream: trio.SocketStream, frames: Frames) -> bytes | None:
     return body
 
 
-def _asked(body: Value) -> str:
-    """The name of a request, for the log."""
+def _request_name(body: Value) -> str:
+    """Return a request's name for the log."""
     match body:
         case (str(name), *_):
             return name[:40]

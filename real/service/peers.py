@@ -1,8 +1,7 @@
-"""Messages to the cluster's other members: one TCP connection for each, opened when there is something to send.
+"""Send messages to the other cluster members, over one TCP connection each, opened on demand.
 
-`send` puts a message into a queue and returns.  A message is lost, as the Host protocol allows, if nobody listens, if the connection
-breaks, or if too much waits for the same member.  What could not be sent at once is not kept for later: to a member that is back, the
-newest messages matter, and the program sends those again.
+`send` queues a message and returns.  As the `Host` protocol allows, a message is lost if the member is down, the connection breaks or the
+queue is full.  Undeliverable messages are not retried.  A returning member needs only the newest ones, which the program resends.
 """
 
 from __future__ import annotations
@@ -25,24 +24,24 @@ from .wire import GREETING, Frames, WireError, frame
 __all__ = ["Cluster", "Links"]
 
 WAITING = 10_000
-"""Messages that may wait for one member."""
+"""The maximum number of queued messages per member."""
 
 CONNECTING = 1.0
-"""Seconds in which a connection must be open and proved."""
+"""The seconds allowed for connecting and authenticating."""
 
 STUCK = 5.0
-"""Seconds without any progress in sending after which a connection is given up."""
+"""The seconds without sending progress after which a connection is closed."""
 
 RETRY = 0.05
-"""Seconds after which a member that did not answer is tried again."""
+"""The seconds between connection attempts."""
 
 _PIECE = 65536
 
 
 class Cluster(msgspec.Struct, frozen=True):
-    """What a member must know of its cluster.
+    """The cluster's name, member addresses and shared secret.
 
-    `name` keeps clusters apart that are mixed up by a wrong address; `members` are the addresses of all that can be reached.
+    The name detects a wrong address that leads to another cluster.
     """
 
     name: str
@@ -51,7 +50,7 @@ class Cluster(msgspec.Struct, frozen=True):
 
 
 class Links:
-    """The outgoing half of one member's connections."""
+    """A member's outgoing connections."""
 
     def __init__(self, name: str, cluster: Cluster, journal: Journal) -> None:
         self._name = name
@@ -61,39 +60,39 @@ class Links:
         self._nursery: trio.Nursery | None = None
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Carry messages until cancelled."""
+        """Send queued messages until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             task_status.started()
             await trio.sleep_forever()
 
     def send(self, to: str, body: bytes) -> None:
-        """Put a message on its way."""
+        """Queue a message, or drop it if the queue is full."""
         queue = self._queues.get(to)
         if queue is None:
             assert self._nursery is not None, "run() comes first"
             queue, source = trio.open_memory_channel[bytes](WAITING)
             self._queues[to] = queue
-            self._nursery.start_soon(self._carry, to, source)
+            self._nursery.start_soon(self._send_queued, to, source)
         with suppress(trio.WouldBlock):
             queue.send_nowait(body)
 
-    async def _carry(self, to: str, source: trio.MemoryReceiveChannel[bytes]) -> None:
-        """Send everything for one member over one connection, opened anew whenever it breaks."""
+    async def _send_queued(self, to: str, source: trio.MemoryReceiveChannel[bytes]) -> None:
+        """Send the queued messages for one member, reconnecting when the connection breaks."""
         link: _Link | None = None
-        tried, told = -inf, False
+        tried, logged = -inf, False
         async for body in source:
             if (link is None or link.broken) and trio.current_time() >= tried + RETRY:
                 link = await self._connect(to)
                 tried = trio.current_time()
-                if link is None and not told:
+                if link is None and not logged:
                     self._journal.write("unreachable", member=to, address=self._cluster.members[to])
                 elif link is not None:
                     self._journal.write("connected", member=to)
-                told = link is None
+                logged = link is None
             if link is None or link.broken:
                 continue
-            # What waits goes out together: one system call for many messages is what makes a loaded cluster quick.
+            # Batch the queued messages, because fewer system calls raise throughput under load.
             pieces, size = [link.sealed(body)], len(body)
             while size < _PIECE:
                 try:
@@ -105,7 +104,7 @@ class Links:
             await link.send(b"".join(pieces))
 
     async def _connect(self, to: str) -> _Link | None:
-        """A proved connection, or None."""
+        """Return an authenticated connection to a member, or None on failure."""
         address = self._cluster.members[to]
         with trio.move_on_after(CONNECTING):
             try:
@@ -121,7 +120,7 @@ class Links:
             except trio.Cancelled:
                 await trio.aclose_forcefully(stream)
                 raise
-            _notice_silence(stream)
+            _set_user_timeout(stream)
             assert self._nursery is not None
             link = _Link(stream, checksums)
             self._nursery.start_soon(link.watch)
@@ -129,10 +128,10 @@ class Links:
         return None
 
     async def _introduce(self, to: str, stream: trio.SocketStream) -> Checksums:
-        """Prove the secret and have it proved.
+        """Run the mutual authentication handshake and return the connection's MAC generator.
 
         Raises:
-            WireError: it is not that member who listens there.
+            WireError: The listener is not the expected member, or closed the connection.
         """
         frames = Frames(GREETING)
         greeting = msgspec.msgpack.decode(await _next_frame(stream, frames), type=Greeting)
@@ -156,12 +155,12 @@ class _Link:
         self.broken = False
 
     def sealed(self, body: bytes) -> bytes:
-        """A message's frame."""
+        """Return the frame for a message, including its MAC."""
         return frame(self._checksums.next(body) + body)
 
     async def send(self, data: bytes) -> None:
-        """Send, or be broken."""
-        # A long frame takes its time, so what counts is progress: each piece has its own deadline.
+        """Send `data`.  On an error or timeout, close the link and set `broken`."""
+        # A large frame is slow to send, so each piece has its own deadline.
         view = memoryview(data)
         try:
             for start in range(0, len(view), _PIECE * 16):
@@ -171,7 +170,7 @@ class _Link:
             await self._give_up()
 
     async def watch(self) -> None:
-        """Notice that the other side has gone before the next message is lost to it; nothing ever comes this way."""
+        """Wait until the peer closes the connection, so that the next message reconnects and is not lost.  The peer sends no data."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             while await self._stream.receive_some(_PIECE):
                 pass
@@ -191,7 +190,7 @@ async def _next_frame(stream: trio.SocketStream, frames: Frames) -> bytes:
     return body
 
 
-def _notice_silence(stream: trio.SocketStream) -> None:
-    """Have the kernel give a connection up when nothing was acknowledged for `STUCK` seconds, as when a cable is pulled."""
+def _set_user_timeout(stream: trio.SocketStream) -> None:
+    """On Linux, make the kernel drop a connection whose data is unacknowledged for `STUCK` seconds, as after a pulled cable."""
     if sys.platform == "linux":
         stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(STUCK * 1000))

@@ -1,7 +1,7 @@
-"""What is sent on a connection to a process in service, in the order in which it is sent.
+"""The messages on a connection to a service process.
 
-The listener begins with a `Greeting`.  A member answers with an `Introduction`, is answered with the listener's proof, and then sends
-messages, each behind its checksum.  A client sends an `Ask` and gets an `Answer`, any number of times.  `auth.py` says what is proved.
+The listener sends a `Greeting` first.  A member replies with an `Introduction`, receives the listener's proof, and then sends messages,
+each prefixed with its MAC.  A client sends any number of `Ask` requests and gets an `Answer` to each.  `auth.py` describes the proofs.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ import msgspec
 __all__ = ["ANSWERED", "PROTOCOL", "REFUSED", "Address", "Answer", "Ask", "Greeting", "Introduction"]
 
 PROTOCOL = 1
-"""The version of all this."""
+"""The protocol version."""
 
 
 class Address(NamedTuple):
-    """Where a process listens."""
+    """The host and port on which a process listens."""
 
     host: str
     port: int
@@ -28,7 +28,7 @@ class Address(NamedTuple):
 
 
 class Greeting(msgspec.Struct, frozen=True, array_like=True):
-    """What a listener says first: version, cluster, its name, and a challenge for this connection."""
+    """The listener's first message: protocol version, cluster name, own name and a challenge for this connection."""
 
     protocol: int
     cluster: str
@@ -37,7 +37,7 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Introduction(msgspec.Struct, frozen=True, array_like=True, tag="member"):
-    """How a member answers a greeting: its name, a nonce, and the proof over both."""
+    """A member's reply to a greeting: its name, a nonce and its proof of the cluster secret."""
 
     name: str
     nonce: bytes
@@ -45,7 +45,7 @@ class Introduction(msgspec.Struct, frozen=True, array_like=True, tag="member"):
 
 
 class Ask(msgspec.Struct, frozen=True, array_like=True, tag="ask"):
-    """A client's request: a number that rises on each connection, the encoded body, and who signed it, if anybody did."""
+    """A client's request: a number that increases within the connection, the encoded body and an optional signature."""
 
     number: int
     body: bytes
@@ -54,7 +54,7 @@ class Ask(msgspec.Struct, frozen=True, array_like=True, tag="ask"):
 
 
 class Answer(msgspec.Struct, frozen=True, array_like=True):
-    """What becomes of the request with that number: `ANSWERED` with the program's answer, or `REFUSED` with a sentence."""
+    """The response to a request: `ANSWERED` with the program's answer, or `REFUSED` with a reason."""
 
     number: int
     form: str

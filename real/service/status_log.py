@@ -1,4 +1,4 @@
-"""What a process in service says of itself: the latest of everything for `status`, and a line for what operators should read later."""
+"""The status log of a service process: its latest observed values, and log lines for operators."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ __all__ = ["Journal"]
 
 
 class Journal:
-    """Observations of a program, and events of its process.
+    """The latest values that a program observed, and a log of its process's events.
 
-    `kept` names the observations that are written down whenever they change; the others change with every request.
+    Changes to the values named in `kept` are logged.  Other values change too often to log.
     """
 
     def __init__(self, name: str, stream: TextIO, kept: tuple[str, ...] = ()) -> None:
@@ -25,22 +25,23 @@ class Journal:
         self.observed: dict[str, Value] = {}
 
     def observe(self, values: Mapping[str, Value]) -> None:
-        """Take what the program says of itself."""
-        news = {name: value for name, value in values.items() if name in self._kept and self.observed.get(name) != value}
+        """Store observed values, and log those in `kept` that changed."""
+        changed = {name: value for name, value in values.items() if name in self._kept and self.observed.get(name) != value}
         self.observed.update(values)
-        if news:
-            self.write("state", **news)
+        if changed:
+            self.write("state", **changed)
 
     def write(self, event: str, **facts: Value) -> None:
-        """One line: the time in UTC, who, what, and the facts.  A full disk stops the log and not the service."""
+        """Log one line with the UTC time, process name, event and `facts`.  Ignore write errors, so a full disk does not stop the service.
+        """
         time = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
-        told = "".join(f" {name}={_told(value)}" for name, value in facts.items())
+        fields = "".join(f" {name}={_format_value(value)}" for name, value in facts.items())
         with suppress(OSError, ValueError):
-            self._stream.write(f"{time} {self._name} {event}{told}\n")
+            self._stream.write(f"{time} {self._name} {event}{fields}\n")
             self._stream.flush()
 
 
-def _told(value: Value) -> str:
-    """A value without blanks stands as it is; anything else in quotes, on one line."""
+def _format_value(value: Value) -> str:
+    """Format a value for the log, quoting it if it is empty or has spaces, quotes, `=` or unprintable characters."""
     text = str(value)
     return text if text.isprintable() and text and not any(character in text for character in " \"'=") else repr(text)

@@ -1,11 +1,10 @@
-"""Frames and values on the wire of long-lived processes.
+"""The framing and value encoding of service connections.
 
-A frame is a length (4 bytes, big-endian) and so many bytes.  A value is msgpack: None, booleans, numbers, strings, bytes and tuples of
-them, which is all that programs send each other, and nothing whose decoding could run code.  A program whose members also send structs
-gives a `Dialect` for them; they travel as msgpack's extension type 1 and are understood between members only.
+A frame is a 4-byte big-endian length followed by that many bytes.  A value is msgpack: None, booleans, numbers, strings, bytes and tuples
+of them.  Decoding never runs code.  Members may also exchange structs through a `Dialect`, as msgpack extension type 1.
 
-The sizes are limited before anything is read, so that a stranger's first four bytes cannot ask for gigabytes: `GREETING` for what a
-listener says first, `REQUEST` for what clients ask, `LONGEST` for members that have proved who they are and for answers.
+A frame's length is checked before its body is awaited, so an unauthenticated peer cannot claim gigabytes.  The limits are `GREETING`,
+`REQUEST` and `LONGEST`.
 """
 
 from __future__ import annotations
@@ -21,38 +20,38 @@ from ...properties.history import Value
 __all__ = ["GREETING", "LONGEST", "REQUEST", "Dialect", "Frames", "WireError", "decode", "encode", "frame"]
 
 GREETING = 4096
-"""Bytes of the longest frame while two members introduce themselves."""
+"""The maximum frame size in bytes for a listener's handshake messages."""
 
 REQUEST = 1 << 21
-"""Bytes of the longest request of a client: 2 MiB."""
+"""The maximum size of a client request in bytes (2 MiB)."""
 
 LONGEST = 1 << 28
-"""Bytes of the longest frame between members, and of the longest answer: 256 MiB."""
+"""The maximum size of an answer, or of a message between members, in bytes (256 MiB)."""
 
 MAX_DEPTH = 32
-"""Tuples within tuples."""
+"""The maximum nesting depth of tuples."""
 
 _STRUCTS = 1
 _length = Struct(">I")
 
 
 class WireError(ValueError):
-    """What came is no frame or no value, or what was to be sent has no place in one: says what is wrong with it."""
+    """Received bytes are not a valid frame or value, or a value cannot be encoded."""
 
 
 class Dialect(Protocol):
-    """How members write the structs that they send each other besides plain values."""
+    """A codec for the structs that members exchange in addition to plain values."""
 
     def knows(self, body: Value) -> bool:
-        """True if `encode` can write it."""
+        """Return True if `encode` supports `body`."""
         ...
 
     def encode(self, body: Value) -> bytes:
-        """The bytes of a struct."""
+        """Encode a struct."""
         ...
 
     def decode(self, data: bytes) -> Value:
-        """The struct of these bytes; ValueError if they are none."""
+        """Decode a struct.  Raise `ValueError` if `data` is invalid."""
         ...
 
 
@@ -60,10 +59,10 @@ _pack = msgspec.msgpack.Encoder().encode
 
 
 def encode(value: Value, dialect: Dialect | None = None) -> bytes:
-    """The bytes of a value.
+    """Encode a value as msgpack.
 
     Raises:
-        WireError: it holds something that has no form on the wire.
+        WireError: The value contains an unsupported type.
     """
     try:
         if dialect is not None and dialect.knows(value):
@@ -74,27 +73,27 @@ def encode(value: Value, dialect: Dialect | None = None) -> bytes:
 
 
 def decode(data: bytes, dialect: Dialect | None = None) -> Value:
-    """The value of these bytes, with tuples for arrays.
+    """Decode a value, converting arrays to tuples.
 
     Raises:
-        WireError: they are no value.
+        WireError: `data` is not a valid value.
     """
     try:
         value = msgspec.msgpack.decode(data)
         if type(value) is msgspec.msgpack.Ext and value.code == _STRUCTS and dialect is not None:
             return dialect.decode(bytes(value.data))
-        return _frozen(value, MAX_DEPTH)
+        return _freeze(value, MAX_DEPTH)
     except WireError:
         raise
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise WireError(f"not a value: {error}") from error
 
 
-def _frozen(value: Value, depth: int) -> Value:
+def _freeze(value: Value, depth: int) -> Value:
     if type(value) is list:
         if not depth:
             raise WireError(f"not a value: arrays are nested more than {MAX_DEPTH} deep")
-        return tuple([_frozen(item, depth - 1) if type(item) not in _SCALARS else item for item in value])
+        return tuple([_freeze(item, depth - 1) if type(item) not in _SCALARS else item for item in value])
     if value is None or type(value) in _SCALARS:
         return value
     raise WireError(f"not a value: it holds a {type(value).__name__}")
@@ -104,10 +103,10 @@ _SCALARS = frozenset({bool, int, float, str, bytes, type(None)})
 
 
 def frame(body: bytes) -> bytes:
-    """The frame of some bytes.
+    """Prefix `body` with its length.
 
     Raises:
-        WireError: they are more than any frame may hold.
+        WireError: `body` is longer than `LONGEST`.
     """
     if len(body) > LONGEST:
         raise WireError(f"{len(body):,} bytes are more than a frame may hold, which is {LONGEST:,}")
@@ -115,21 +114,21 @@ def frame(body: bytes) -> bytes:
 
 
 class Frames:
-    """Makes frames of bytes as they come, none longer than `limit`, which may be changed between two frames."""
+    """An incremental decoder that splits a byte stream into frames of at most `limit` bytes.  The limit may change between frames."""
 
     def __init__(self, limit: int) -> None:
         self.limit = limit
         self._bytes = bytearray()
 
     def feed(self, data: bytes | bytearray) -> None:
-        """Take what has come."""
+        """Add received bytes to the buffer."""
         self._bytes += data
 
     def take(self) -> bytes | None:
-        """The next whole frame, or None if more bytes must come first.
+        """Remove and return the next complete frame, or None if more bytes are needed.
 
         Raises:
-            WireError: the other side announces a frame that is too long.
+            WireError: The frame's length exceeds `limit`.
         """
         if len(self._bytes) < _length.size:
             return None
@@ -144,5 +143,5 @@ class Frames:
         return body
 
     def __iter__(self) -> Iterator[bytes]:
-        """All whole frames that have come."""
+        """Iterate over the complete frames in the buffer, removing them."""
         return iter(self.take, None)

@@ -1,4 +1,4 @@
-"""Weaker models of consistency by their definitions: every order of small histories, tried one by one."""
+"""Brute-force oracles for the weak consistency models, which try every order of a small history."""
 
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -19,9 +19,9 @@ NOTHING: Mapping[int, int] = MappingProxyType({})
 
 
 def random_registers(source: random.Random, *, pending: float, keys: str = "", unique: bool = True) -> list[Operation]:
-    """Reads and writes of a few processes, at random moments; what is read was written by somebody, mostly not long ago.
+    """Generate concurrent reads and writes by a few processes.  Reads return written or initial values, usually recent ones.
 
-    With `keys` arguments and answers are pairs, as of many registers.
+    With `keys`, arguments and results are (key, value) pairs.
     """
     clock = 0
     values = 0
@@ -71,7 +71,7 @@ def random_registers(source: random.Random, *, pending: float, keys: str = "", u
 
 
 def random_stores(source: random.Random, *, pending: float) -> list[Operation]:
-    """Puts, appends and gets of a few processes, one after another; a get returns what its key held lately, or what it might have."""
+    """Generate a sequential history of puts, appends and gets.  Some gets return a stale or invented value."""
     held = {key: [""] for key in source.choice(["x", "xy"])}
     lives: dict[str, int] = {}
     lying = source.choice([0.05, 0.3, 0.8])
@@ -93,7 +93,7 @@ def random_stores(source: random.Random, *, pending: float) -> list[Operation]:
 
 
 def timed(one: Operation, invoked_at: float, completed_at: float | None) -> Operation:
-    """The same with other times."""
+    """Return a copy of the operation with the given timestamps."""
     return Operation(
         *(one.id, one.process, one.function, one.argument, one.outcome, one.result, one.error, one.invoked, one.completed),
         *(invoked_at, completed_at),
@@ -101,17 +101,17 @@ def timed(one: Operation, invoked_at: float, completed_at: float | None) -> Oper
 
 
 def real_time(one: Operation, other: Operation) -> bool:
-    """True if one returned before the other was called."""
+    """Return True if `one` completed before `other` was invoked."""
     return one.completed is not None and one.completed < other.invoked
 
 
 def in_process(one: Operation, other: Operation) -> bool:
-    """True if a process did one before the other."""
+    """Return True if `one` precedes `other` in the same process."""
     return one.process == other.process and one.invoked < other.invoked
 
 
 def within(seconds: float) -> Before:
-    """Real time, for reads that may have begun so many seconds earlier."""
+    """Return the real-time order in which every read may have begun `seconds` earlier."""
 
     def before(one: Operation, other: Operation) -> bool:
         if not real_time(one, other):
@@ -122,7 +122,7 @@ def within(seconds: float) -> Before:
 
 
 def register(versions: int = 1) -> Step:
-    """A register of which a read may return any of the last so many values."""
+    """Return the step function of a register whose reads may return any of the last `versions` values."""
 
     def step(state: tuple[Any, ...], one: Operation) -> Any:
         if one.function == "write":
@@ -133,7 +133,7 @@ def register(versions: int = 1) -> Step:
 
 
 def by_key(state: tuple[tuple[str, Any], ...], one: Operation) -> Any:
-    """Registers of which each has a key."""
+    """Apply an operation to a map of registers."""
     key, value = one.argument
     held = dict(state)
     if one.function == "write":
@@ -142,7 +142,7 @@ def by_key(state: tuple[tuple[str, Any], ...], one: Operation) -> Any:
 
 
 def stores(state: tuple[tuple[str, str], ...], one: Operation) -> Any:
-    """Texts of which each has a key."""
+    """Apply a get, put or append to a map of strings."""
     held = dict(state)
     if one.function == "get":
         return state if one.completed is None or held.get(one.argument, "") == one.result else REFUSED
@@ -151,7 +151,7 @@ def stores(state: tuple[tuple[str, str], ...], one: Operation) -> Any:
 
 
 def ordered(operations: Sequence[Operation], before: Before, step: Step, initial: Any) -> bool:
-    """True if all completed operations and some of the others have an order that respects `before` and that every step accepts."""
+    """Return True if the completed operations, plus any pending ones, have an order that respects `before` and is legal for `step`."""
     seen: set[tuple[frozenset[int], Any]] = set()
 
     def extend(rest: frozenset[int], state: Any) -> bool:
@@ -172,7 +172,7 @@ def ordered(operations: Sequence[Operation], before: Before, step: Step, initial
 
 
 def chosen(operations: Sequence[Operation]) -> Iterator[list[Operation]]:
-    """The writes that happened: all that completed, and any of the others."""
+    """Yield each possible set of effective writes: all completed writes plus a subset of the pending ones."""
     writes = [one for one in operations if one.function == "write"]
     doubtful = [one for one in writes if one.completed is None]
     for size in range(len(doubtful) + 1):
@@ -181,14 +181,14 @@ def chosen(operations: Sequence[Operation]) -> Iterator[list[Operation]]:
 
 
 def orders(writes: Sequence[Operation]) -> Iterator[tuple[Operation, ...]]:
-    """All orders of writes that go with real time."""
+    """Yield every order of `writes` that respects real time."""
     for order in permutations(writes):
         if not any(real_time(later, one) for place, one in enumerate(order) for later in order[place + 1 :]):
             yield order
 
 
 def fits(read: Operation, order: Sequence[Operation]) -> bool:
-    """True if a read has a place in an order of writes, after a write of its value, that goes with real time."""
+    """Return True if `read` can be inserted into `order` directly after its value's write without violating real time."""
     for place in range(len(order) + 1):
         value = order[place - 1].argument if place else None
         late = any(real_time(read, one) for one in order[:place])
@@ -198,7 +198,7 @@ def fits(read: Operation, order: Sequence[Operation]) -> bool:
 
 
 def regular(operations: Sequence[Operation], *, strong: bool) -> bool:
-    """Shao et al.: every read fits an order of the writes; if `strong`, all the same."""
+    """Return True if each read fits some order of the writes (Shao et al.).  With `strong`, all must fit the same order."""
     reads = [one for one in operations if one.function == "read" and one.completed is not None]
     for writes in chosen(operations):
         if strong and any(all(fits(read, order) for read in reads) for order in orders(writes)):
@@ -209,7 +209,7 @@ def regular(operations: Sequence[Operation], *, strong: bool) -> bool:
 
 
 def safe(operations: Sequence[Operation]) -> bool:
-    """Lamport, with several writers: a read that overlaps no write fits an order of the writes."""
+    """Return True if each read with no concurrent write fits some order of the writes."""
     reads = [one for one in operations if one.function == "read" and one.completed is not None]
     for writes in chosen(operations):
         alone = [read for read in reads if all(real_time(one, read) or real_time(read, one) for one in writes)]
@@ -219,10 +219,10 @@ def safe(operations: Sequence[Operation]) -> bool:
 
 
 def guaranteed(guarantee: str, operations: Sequence[Operation], own: Mapping[int, int] = NOTHING) -> bool:
-    """Terry et al.: some order of writes, in which every read returns the newest of what it must see; values are unique.
+    """Return True if some order of writes makes every read return its newest visible write (Terry et al.).  Values must be unique.
 
-    Who reads a list sees all that wrote in it, in their order, and reads the beginning of what it will be in the end, but for so many
-    elements at its end as `own` says, which its transaction appended.
+    A list read sees all writers of its elements, and must be a prefix of the final list.  `own` gives, per read, the number of trailing
+    elements that are exempt because its own transaction appended them.
     """
     reads = [one for one in operations if one.function == "read" and one.completed is not None]
     writes = [one for one in operations if one.function == "write"]
@@ -246,7 +246,7 @@ def guaranteed(guarantee: str, operations: Sequence[Operation], own: Mapping[int
 def must_see(
     guarantee: str, reads: Sequence[Operation], writes: Sequence[Operation], source: dict[int, list[Operation]]
 ) -> dict[int, set[int]]:
-    """For each read the writes that it must see, by the words of the guarantees, until nothing is new."""
+    """Return the writes that each read must see, by applying the guarantee's definition to a fixed point."""
     everything = guarantee == "causal"
     monotonic = everything or guarantee in ("monotonic-reads", "monotonic-writes", "writes-follow-reads")
     seen: dict[int, set[int]] = {read.id: {one.id for one in source[read.id]} for read in reads}
@@ -272,7 +272,7 @@ def must_see(
 
 
 def sorted_as_made(guarantee: str, order: Sequence[Operation], reads: Sequence[Operation], seen: dict[int, set[int]]) -> bool:
-    """Whether an order of writes is one that the guarantee allows."""
+    """Return True if the guarantee allows this order of writes."""
     everything = guarantee == "causal"
     for place, one in enumerate(order):
         for later in order[place + 1 :]:
@@ -286,7 +286,7 @@ def sorted_as_made(guarantee: str, order: Sequence[Operation], reads: Sequence[O
 
 
 def newest(read: Operation, found: Sequence[Operation], seen: set[int], order: Sequence[Operation], own: int) -> bool:
-    """Whether a read returned the newest of its key that it saw, or the list of all that it saw."""
+    """Return True if a register read returned the newest visible write, or a list read returned all visible appends."""
     written = [one for one in order if one.argument[0] == read.argument[0]]
     visible = [one for one in written if one.id in seen]
     if not isinstance(read.result[1], tuple):
@@ -295,9 +295,9 @@ def newest(read: Operation, found: Sequence[Operation], seen: set[int], order: S
 
 
 def apart(transactions: Sequence[Operation]) -> tuple[list[Operation], dict[int, int]]:
-    """The micro-operations of transactions on lists, each by itself, and how much of what each read its transaction had appended.
+    """Split list transactions into single operations.  Also return the number of own appends at the end of each read.
 
-    If anything of a transaction was read, all of it happened.
+    A transaction of unknown outcome counts as committed if one of its appends was read.
     """
     read = {(key, item) for one in transactions for function, key, value in one.result or () if function == "r" for item in value}
     found: list[Operation] = []

@@ -1,6 +1,6 @@
-"""Small histories of transactions: databases with planted bugs that make them, and oracles that try everything.
+"""Generators of small transaction histories from deliberately buggy databases, and brute-force oracles for them.
 
-The oracles share nothing with what they judge: no graphs, no versions, only a database that runs transactions in every order.
+The oracles share no code or ideas with the checker.  They use no dependency graph, and simply execute the transactions in every order.
 """
 
 import random
@@ -20,7 +20,7 @@ def transaction(
     process: str | None = None,
     outcome: Outcome | None = None,
 ) -> Operation:
-    """A transaction from its micro-operations with what they read; without a completion its outcome is unknown."""
+    """Build a transaction from micro-operations that include their read results.  Without a completion, its outcome is unknown."""
     invoked, completed = span
     ending = outcome or (Outcome.INFO if completed is None else Outcome.OK)
     asked = tuple((function, key, None if function == "r" else value) for function, key, value in told)
@@ -35,7 +35,7 @@ DATABASES = ("serial", "stale", "snapshot", "careless snapshot", "committed", "c
 
 
 class Client:
-    """A transaction that is under way."""
+    """A transaction in progress."""
 
     def __init__(self, number: int, process: str, asked: Mops, invoked: int) -> None:
         self.number = number
@@ -50,7 +50,7 @@ class Client:
 
 
 class Database:
-    """Runs transactions, a micro-operation at a time, as well or as badly as its kind does."""
+    """A database that runs one micro-operation at a time, with the isolation or bug that `kind` selects."""
 
     def __init__(self, kind: str, workload: str, source: random.Random) -> None:
         self.kind = kind
@@ -61,14 +61,14 @@ class Database:
         self.changed: dict[str, int] = {}
 
     def begin(self, client: Client) -> None:
-        """A transaction takes its snapshot."""
+        """Give a transaction its snapshot."""
         client.version = len(self.past) - 1
         if self.kind == "stale" and self.source.random() < 0.4:
             client.version = self.source.randrange(len(self.past))
         client.snapshot = self.past[client.version]
 
     def step(self, client: Client) -> None:
-        """The next micro-operation, or the commit; a serial database does all at once."""
+        """Run the next micro-operation or the commit.  The serial and stale databases run the whole transaction at once."""
         if not client.told and not client.buffer:
             self.begin(client)
         while client.committed is None:
@@ -118,7 +118,7 @@ class Database:
 def random_history(
     source: random.Random, workload: str, kind: str, size: int, *, keys: str = "xy", unknown: float = 0.1
 ) -> list[Operation]:
-    """Transactions of three clients in a database of some kind.  Some abort, of some nobody knows how they ended."""
+    """Generate the transactions of three clients on a database of this kind.  Some abort, and some have unknown outcomes."""
     write = "append" if workload == "list-append" else "w"
     database = Database(kind, workload, source)
     clients: list[Client] = []
@@ -156,7 +156,7 @@ def random_history(
 
 
 def random_reads(source: random.Random) -> list[Operation]:
-    """Transactions on registers that read whatever anybody writes, as no database would; they overlap much, little, or not at all."""
+    """Generate register transactions whose reads return arbitrary written values, with a random degree of concurrency."""
     keys = "abc"[: source.randrange(1, 4)]
     size, clients, spread = source.randrange(3, 8), source.choice([2, 3, 7]), source.choice([1, 9, 21, 81])
     asked = [[(source.choice("rw"), key) for key in source.sample(keys, source.randrange(1, len(keys) + 1))] for _ in range(size)]
@@ -166,7 +166,7 @@ def random_reads(source: random.Random) -> list[Operation]:
     for number, row in enumerate(asked):
         told = tuple((f, key, number + 1 if f == "w" else source.choice(there[key])) for f, key in row)
         client = source.randrange(clients)
-        invoked = 100 * (max(free[client], 4 * number) + 1) + 2 * number  # no two events at once
+        invoked = 100 * (max(free[client], 4 * number) + 1) + 2 * number  # keeps event indices distinct
         free[client] = invoked // 100 + source.randrange(spread)
         crashed = source.random() < 0.07
         done.append(
@@ -177,7 +177,7 @@ def random_reads(source: random.Random) -> list[Operation]:
 
 
 def random_lists(source: random.Random) -> list[Operation]:
-    """The same with lists: who read the register after some writes reads all of them, in an order that is the same for everybody."""
+    """Generate list transactions like `random_reads`.  All reads of a key are prefixes of one random order."""
     registers = random_reads(source)
     orders: dict[str, list[int]] = {}
     for one in registers:
@@ -200,13 +200,13 @@ def random_lists(source: random.Random) -> list[Operation]:
 
 
 class Rules(NamedTuple):
-    """What an order of transactions must respect: nothing, the order of each process, or real time."""
+    """The orders that a serialization must respect: process order, real time or neither."""
 
     processes: bool = False
     real_time: bool = False
 
     def before(self, one: Operation, other: Operation) -> bool:
-        """True if `one` must come before `other`."""
+        """Return True if `one` must precede `other`."""
         if one.completed is None or one.completed > other.invoked:
             return False
         return self.real_time or (self.processes and one.process == other.process)
@@ -216,7 +216,7 @@ State = tuple[tuple[str, Any], ...]
 
 
 def serializable(operations: Sequence[Operation], rules: Rules) -> bool:
-    """True if the transactions that committed, and some of unknown outcome, can have run one after another in some order."""
+    """Return True if the committed transactions, plus any of unknown outcome, have a legal serial order."""
     judged = [one for one in operations if one.outcome is not Outcome.FAIL]
     first = [[place for place, other in enumerate(judged) if rules.before(other, one)] for one in judged]
 
@@ -235,9 +235,9 @@ def serializable(operations: Sequence[Operation], rules: Rules) -> bool:
 
 
 def snapshot_isolated(operations: Sequence[Operation], rules: Rules) -> bool:
-    """True if each transaction can have read from a snapshot, and of two that overlap at most one wrote to any key.
+    """Return True if each transaction could have read one snapshot, with no concurrent writers of the same key.
 
-    Tries every order of beginnings and commits.
+    This tries every order of begin and commit events.
     """
     judged = [one for one in operations if one.outcome is not Outcome.FAIL]
     first = [[place for place, other in enumerate(judged) if rules.before(other, one)] for one in judged]
@@ -271,7 +271,7 @@ LEVELS = {
 
 
 def levels(operations: Sequence[Operation]) -> Iterator[tuple[str, bool]]:
-    """What the oracles say of each level that they know."""
+    """Yield (level, whether it holds) for each level that has an oracle."""
     for level, (oracle, rules) in LEVELS.items():
         yield level, oracle(operations, rules)
 
@@ -281,7 +281,7 @@ def _micro(one: Operation) -> Any:
 
 
 def _run_alone(one: Operation, state: dict[str, Any]) -> dict[str, Any] | None:
-    """The state after a transaction that runs with nobody else; None if it would have read something else."""
+    """Run a transaction in isolation.  Return the new state, or None if a read result differs."""
     for function, key, value in _micro(one):
         if function == "append":
             state[key] = (*state.get(key, ()), value)

@@ -1,4 +1,4 @@
-"""Random transactions on logs, and which cycles they have: every order of every few of them is tried."""
+"""Random Kafka transactions, and a brute-force oracle that tries every possible cycle."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from killpoint.properties import Operation, Outcome
 
 
 def transaction_history(source: random.Random, committed: bool) -> list[Operation]:
-    """Clients that poll and send, a step at a time; polls show what was committed, or also what was not.  Some offsets are too low."""
+    """Generate interleaved sends and polls.  If `committed`, polls return only committed messages.  Some offsets are too low."""
     logs: dict[str, dict[int, tuple[int, int]]] = {"x": {}, "y": {}}
     done: set[int] = set()
     under_way: list[dict[str, Any]] = []
@@ -64,7 +64,7 @@ def sends(told: Any) -> list[tuple[str, Any]]:
 
 
 def edges(operations: Sequence[Operation], isolated_sends: bool) -> dict[tuple[int, int], set[str]]:
-    """All pairs of transactions of which one must come before the other, and why; by definition, not only neighbours."""
+    """Return the kinds of edge between every pair of transactions, without any transitive reduction."""
     sent = {(key, value): one.id for one in operations for key, value in sends(one.argument)}
     polls = [(one, key, row) for one in operations for part in parts(one.result) if part[0] == "poll" for key, row in part[1]]
     polled = [(one, key, offset, value) for one, key, row in polls for offset, value in row]
@@ -88,7 +88,7 @@ def edges(operations: Sequence[Operation], isolated_sends: bool) -> dict[tuple[i
 
 
 def cycle_kinds(operations: Sequence[Operation], isolated_sends: bool) -> set[str]:
-    """The kinds of cycles there are, without those that follow from others."""
+    """Return the kinds of cycle in the history, except those implied by another."""
     why = edges(operations, isolated_sends)
     kinds = set()
     for size in range(2, len(operations) + 1):
@@ -108,7 +108,7 @@ def cycle_kinds(operations: Sequence[Operation], isolated_sends: bool) -> set[st
 
 
 def stronger(kind: str) -> list[str]:
-    """The kinds from which this one follows."""
+    """Return the kinds that imply `kind`."""
     cycle, _dash, time = kind.partition("-")
     times = {"": [""], "process": ["", "-process"], "realtime": ["", "-process", "-realtime"]}[time]
     return [other for before in times for name in ("G0", "G1c")[: 1 + (cycle == "G1c")] if (other := f"{name}{before}") != kind]

@@ -1,4 +1,4 @@
-"""Random histories of a partitioned log, and which anomalies they have: every message compared with every other."""
+"""Random histories of a partitioned log, and an oracle that finds anomalies by comparing all pairs of messages."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Sent = tuple[Operation, Value, int | None, Value]
 
 
 def log_history(source: random.Random, pending: float) -> list[Operation]:
-    """Producers and consumers of two short logs, one operation after the other, with mistakes."""
+    """Generate a sequential history of producers and consumers on two short logs, with random errors."""
     log: dict[str, list[int]] = {"x": [], "y": []}
     values, clock = count(), count()
     places: dict[str, dict[str, int]] = {}
@@ -60,13 +60,13 @@ def log_history(source: random.Random, pending: float) -> list[Operation]:
 
 
 def sends_of(operations: Sequence[Operation]) -> list[Sent]:
-    """What was sent; the offset is what was told of it, if the outcome is known or somebody polled what only this send can have sent."""
+    """Return all sends.  An offset is kept only if the send was acknowledged, or had an unknown outcome and was polled."""
     found: list[Sent] = []
     for one in operations:
         if one.function == "send" and isinstance(one.argument, tuple):
             key, value = one.argument
             told = isinstance(one.result, int) and (one.ok or (one.pending and was_polled(operations, key, value)))
-            found.append((one, key, one.result if told else None, value))  # type: ignore[arg-type]  # it is a number then
+            found.append((one, key, one.result if told else None, value))  # type: ignore[arg-type]  # it is an int here
     return found
 
 
@@ -85,7 +85,7 @@ def polls_of(
 
 
 def inferred(sends: Sequence[Sent], told: Sequence[tuple[Value, int, Value]]) -> list[Sent]:
-    """The sends, with offsets that only polls show."""
+    """Return the sends, filling in the offsets that only polls reveal."""
     found = []
     for one, key, offset, value in sends:
         offsets = {o for k, o, v in told if (k, v) == (key, value)}
@@ -98,7 +98,7 @@ def inferred(sends: Sequence[Sent], told: Sequence[tuple[Value, int, Value]]) ->
 
 
 def kafka_kinds(operations: Sequence[Operation]) -> set[str]:
-    """The anomalies of a history."""
+    """Return the kinds of anomaly in a history."""
     sends, polls = sends_of(operations), polls_of(operations)
     if not polls:
         polls = []
@@ -136,7 +136,7 @@ def strange_polls(sends: Sequence[Sent], polls: Sequence[tuple[Operation, Value,
 
 
 def first_values(operations: Sequence[Operation]) -> dict[Value, dict[int, Value]]:
-    """What exists at each offset: whatever was told of it first, but for what failed sends left."""
+    """Return the first value reported at each offset, excluding the values of failed sends."""
     values: dict[Value, dict[int, Value]] = {}
     failed = {(one.argument) for one in operations if one.function == "send" and one.outcome is Outcome.FAIL}
     sends = sends_of(operations)
@@ -158,12 +158,12 @@ def between(known: dict[int, Value], low: int, high: int) -> bool:
 
 
 def walks(operations: Sequence[Operation], values: dict[Value, dict[int, Value]]) -> set[str]:
-    """Skips and steps back, within polls and from one to the next."""
+    """Return the skips and nonmonotonic polls, within polls and between them."""
     kinds = set()
     for process in dict.fromkeys(one.process for one in operations):
         mine = [one for one in operations if one.process == process]
         for key, known in values.items():
-            # The offsets this consumer polled, with the number of the poll; None where it may have been moved.
+            # Pairs of (offset, poll id) for this consumer.  None marks a point at which its position is unknown.
             seen: list[tuple[int, int] | None] = []
             subscribed = rewound = False
             for one in mine:
@@ -186,7 +186,7 @@ def walks(operations: Sequence[Operation], values: dict[Value, dict[int, Value]]
                         rewound = False
                         seen.append((offset, one.id))
                     kinds |= steps(seen, known)
-                    if not one.ok:  # it gives its place back
+                    if not one.ok:  # the consumer's position is restored
                         seen, rewound = was
     return kinds
 
@@ -207,7 +207,7 @@ def steps(seen: Sequence[tuple[int, int] | None], known: dict[int, Value]) -> se
 def losses(
     operations: Sequence[Operation], sends: Sequence[Sent], polls: Sequence[tuple[Operation, Value, list[tuple[int, Value]]]]
 ) -> set[str]:
-    """`final_polls` is False, so pending polls excuse nothing that is passed over, and excuse the rest."""
+    """Find lost writes with `final_polls=False`, where a pending poll can account for any message that was not skipped."""
     for _send, key, offset, value in sends:
         if offset is None or any(k == key and value in [v for _o, v in messages] for _p, k, messages in polls):
             continue
@@ -230,13 +230,13 @@ def excused(operations: Sequence[Operation]) -> bool:
 
 
 def passed_over(operations: Sequence[Operation], key: Value, offset: int) -> bool:
-    """Somebody polled before and after it, without being moved."""
+    """Return True if a consumer skipped this offset."""
     known = first_values(operations)
     return offset in known.get(key, {}) and any(kind.endswith("poll-skip") for kind in walks_around(operations, known, key, offset))
 
 
 def walks_around(operations: Sequence[Operation], known: dict[Value, dict[int, Value]], key: Value, offset: int) -> set[str]:
-    """The skips that there are if, besides what was polled, only this offset exists."""
+    """Return the skips that this offset causes when all other unpolled offsets are ignored."""
     kept = {o: v for o, v in known[key].items() if o == offset or polled_at_all(operations, key, o)}
     return walks(operations, {key: kept}) - (walks(operations, {key: {o: v for o, v in kept.items() if o != offset}}))
 

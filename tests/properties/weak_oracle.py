@@ -1,6 +1,6 @@
-"""Weak isolation by its definition: every commit order is tried, and every read asked whether it returned the newest that it could see.
+"""A brute-force oracle for the weak isolation levels, which tries every commit order.
 
-Biswas & Enea 2019, "On the complexity of checking transactional consistency", definitions of their axioms; nothing is inferred.
+It follows the axioms of Biswas & Enea 2019, "On the complexity of checking transactional consistency".
 """
 
 import random
@@ -16,7 +16,7 @@ LEVELS = ("monotonic-atomic-view", "strong-session-monotonic-atomic-view", "read
 
 
 def scrambled(source: random.Random, workload: str, *, pending: float) -> list[Operation]:
-    """Transactions of a few sessions, one after another, whose reads are of whatever anybody ever writes: right only by chance."""
+    """Generate sequential transactions whose reads return arbitrary written values, so they are valid only by chance."""
     sessions = [f"p{number}" for number in range(source.randrange(1, 4))]
     keys = "xy" if source.random() < 0.6 else "xyz"
     write = "append" if workload == "list-append" else "w"
@@ -62,7 +62,7 @@ def scrambled(source: random.Random, workload: str, *, pending: float) -> list[O
 
 
 def holds(level: str, operations: Sequence[Operation]) -> bool:
-    """True if some commit order of all that committed and some of the others explains every read."""
+    """Return True if some commit order, of the committed and any pending transactions, explains every read."""
     certain = [one for one in operations if one.outcome is Outcome.OK]
     if level in ("read-atomic", "causal-consistency") and any(map(contradicts_itself, certain)):
         return False
@@ -76,7 +76,7 @@ def holds(level: str, operations: Sequence[Operation]) -> bool:
 
 
 def explained(level: str, order: Sequence[Operation]) -> bool:
-    """Whether this commit order explains every read."""
+    """Return True if this commit order explains every read."""
     place = {one.id: at for at, one in enumerate(order)}
     sessions = [(a, b) for a in order for b in order if a.process == b.process and a.invoked < b.invoked]
     if level != "monotonic-atomic-view" and any(place[a.id] > place[b.id] for a, b in sessions):
@@ -90,7 +90,7 @@ def explained(level: str, order: Sequence[Operation]) -> bool:
             writer = None if value is None else writers.get((key, value))
             if value is not None and writer is None:
                 return False
-            # Whoever reads a list sees what each of its elements was appended by, not only the last.
+            # A list read sees the writer of every element, not only of the last.
             held = () if value is None else (value,) if whole is None else whole
             shown[one.id].append({writers[key, item].id for item in held if (key, item) in writers} - {one.id})
             read_from |= {(other, one.id) for other in shown[one.id][-1]}
@@ -117,7 +117,7 @@ def explained(level: str, order: Sequence[Operation]) -> bool:
 
 
 def version(order: Sequence[Operation], key: str, writer: Operation | None) -> tuple[int, ...]:
-    """The list that a writer leaves behind."""
+    """Return the list at `key` just after `writer` commits."""
     found: list[int] = []
     if writer is not None:
         for one in order:
@@ -128,14 +128,14 @@ def version(order: Sequence[Operation], key: str, writer: Operation | None) -> t
 
 
 def external_reads(one: Operation) -> Iterator[tuple[str, Any, Any]]:
-    """What a transaction read of others: the key, the value or last element, and the whole list."""
+    """Yield (key, value or last element, whole list) for each external read."""
     mine: set[tuple[str, Any]] = set()
     told: Any = one.result or ()
     for function, key, value in told:
         if function != "r":
             mine.add((key, value))
         elif isinstance(value, tuple):
-            # One's own appends may be added to another list at the commit.
+            # Own appends may land on a different prefix at commit time.
             others = tuple(item for item in value if (key, item) not in mine)
             yield key, others[-1] if others else None, others
         elif not any(written == key for written, _value in mine):
@@ -143,7 +143,7 @@ def external_reads(one: Operation) -> Iterator[tuple[str, Any, Any]]:
 
 
 def contradicts_itself(one: Operation) -> bool:
-    """True if a read does not fit what the transaction itself had read and written before."""
+    """Return True if a read contradicts the transaction's own earlier reads or writes."""
     expected: dict[str, Any] = {}
     mine: dict[str, tuple[Any, ...]] = {}
     told: Any = one.result or ()
@@ -163,7 +163,7 @@ def contradicts_itself(one: Operation) -> bool:
 
 
 def closure(pairs: set[tuple[int, int]]) -> set[tuple[int, int]]:
-    """All paths."""
+    """Return the transitive closure."""
     found = set(pairs)
     while True:
         more = {(a, d) for a, b in found for c, d in found if b == c} - found

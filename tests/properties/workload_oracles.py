@@ -1,4 +1,4 @@
-"""What the checkers of workloads must say, from their definitions: every pair compared, every possibility tried.  Slow and obvious."""
+"""Slow, obvious oracles for the workload checkers, which compare every pair and try every possibility."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ def happened(operations: Operations) -> list[Operation]:
 
 
 def before(one: Operation, other: Operation) -> bool:
-    """One had ended when the other began."""
+    """Return True if `one` completed before `other` was invoked."""
     return one.completed is not None and one.completed < other.invoked
 
 
-# -- queues: every matching of what came out with what was put in --------------------------------------
+# -- queues: try every matching of dequeues with enqueues ----------------------------------------------
 
 
 def total_queue(operations: Operations, *, exactly_once: bool) -> Status:
@@ -52,7 +52,7 @@ def total_queue(operations: Operations, *, exactly_once: bool) -> Status:
 
 
 def matched(puts: Operations, out: Sequence[tuple[Value, int]], exactly_once: bool) -> bool:
-    """True if what came out can be explained, with each acknowledged element among it."""
+    """Return True if the enqueues explain every dequeued element, and every acknowledged element was dequeued."""
 
     def fits(put: Operation, element: tuple[Value, int]) -> bool:
         return put.argument == element[0] and put.invoked < element[1]
@@ -71,7 +71,7 @@ def matched(puts: Operations, out: Sequence[tuple[Value, int]], exactly_once: bo
 
     if not exactly_once:
         return each_has_its_own([*acknowledged], [*out], fits)
-    # Which of the unknown enqueues happened; then everything that happened came out, or may have stayed if unknown.
+    # Try each subset of the unknown enqueues, and require a one-to-one match.
     unknown = [put for put in puts if not put.ok]
     for number in range(len(unknown) + 1):
         for some in combinations(unknown, number):
@@ -84,7 +84,7 @@ def matched(puts: Operations, out: Sequence[tuple[Value, int]], exactly_once: bo
 
 
 def projected(operations: Operations, element: Value) -> list[Operation]:
-    """The operations as far as one element is concerned."""
+    """Project the history onto one element."""
     chosen = []
     for one in happened(operations):
         if one.function == "add" and one.argument == element:
@@ -108,7 +108,7 @@ def repeats(reads: Operations) -> bool:
 
 
 def set_is_linearizable(operations: Operations) -> bool:
-    """Each element on its own, and no read has one twice."""
+    """Return True if no read has duplicates and each element's projection is linearizable."""
     if repeats([one for one in by(operations, "read") if one.ok]):
         return False
     return all(brute_force(GrowSet(), projected(operations, element)) for element in elements_of(operations))
@@ -121,7 +121,7 @@ def only_final_read(operations: Operations) -> list[Operation]:
 
 
 def set_loses(operations: Operations) -> bool:
-    """Of the reads that show an element, or that began after it was known, the last to begin misses it."""
+    """Return True if the last read that began after some element was known misses that element."""
     reads = [one for one in by(operations, "read") if one.ok]
     for element in elements_of(operations):
         adds = [one for one in happened(by(operations, "add")) if one.argument == element]
@@ -162,7 +162,7 @@ def counter_is_bounded(operations: Operations) -> bool:
 
 
 def sums(operations: Operations) -> set[int]:
-    """What the additions can make in the end."""
+    """Return every possible final sum."""
     adds = happened(by(operations, "add"))
     sure = sum(int(str(one.argument)) for one in adds if one.ok)
     maybe = [int(str(one.argument)) for one in adds if not one.ok]
@@ -215,7 +215,7 @@ def reverses(operations: Operations) -> bool:
 
 
 def misses_an_insert(operations: Operations) -> bool:
-    """Some read found a key, and not one that was inserted before it."""
+    """Return True if some read found a key but missed one that was inserted earlier."""
     groups: list[Any] = [one.result[1] for one in operations if one.ok]
     return any(later is not None and earlier is None for found in groups for later, earlier in combinations(found, 2))
 
@@ -225,7 +225,7 @@ def leases_overlap(operations: Operations, duration: float) -> bool:
     releases = [one for one in by(operations, "release") if one.outcome is not Outcome.FAIL]
 
     def has_it(one: Operation, event: int, time: float) -> bool:
-        """The holder surely has the lease at this event."""
+        """Return True if the grant is certainly held at this event and time."""
         if one.completed is None or one.completed > event or one.invoked_at + duration <= time:
             return False
         mine = [back for back in releases if back.process == one.process and back.invoked <= event]

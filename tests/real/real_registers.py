@@ -1,4 +1,4 @@
-"""Systems that the tests run both ways: one register, kept by its first host, which the others ask."""
+"""Scenarios that the tests run both in the simulator and on real processes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LOG = "register/log"
 
 
 async def keeper(host: Host) -> None:
-    """Answers once what it was told is on the disk."""
+    """Serve the register, replying only after a write is on disk."""
     value = int.from_bytes((await host.disk.read(LOG))[-8:]) if await host.disk.exists(LOG) else None
     host.observe(role="keeper", value=value)
     while True:
@@ -40,7 +40,7 @@ async def keeper(host: Host) -> None:
 
 
 async def forgetful_keeper(host: Host) -> None:
-    """Answers, and keeps it in memory only."""
+    """Serve the register from memory only."""
     value = None
     while True:
         message = await host.receive()
@@ -53,7 +53,7 @@ async def forgetful_keeper(host: Host) -> None:
 
 
 async def asker(host: Host) -> None:
-    """Passes everything on."""
+    """Forward every request to the first host."""
     async with trio.open_nursery() as nursery:
         while True:
             nursery.start_soon(_ask, host, await host.receive())
@@ -115,7 +115,7 @@ async def spins(_host: Host) -> None:
 
 
 class OddPrograms(KeptRegister):
-    """Programs that do not go on for ever."""
+    """A scenario whose programs end."""
 
     hosts: ClassVar = {"n1": keeper, "n2": crashes, "n3": exits, "n4": returns, "n5": spins}
 
@@ -135,7 +135,7 @@ async def _says(host: Host, version: str) -> None:
 
 
 class Deployed(KeptRegister):
-    """Programs that say which version they are."""
+    """A scenario whose programs report their version."""
 
     hosts: ClassVar = {"n1": first, "n2": first}
     spares: ClassVar = {"n3": first}
@@ -144,12 +144,12 @@ class Deployed(KeptRegister):
 
     @operation(host=("n1", "n2", "n3"), timeout=1.0)
     async def version(self, client: Client, host: str) -> object:
-        """Ask which one it is."""
+        """Return the version that a host reports."""
         return await client.request(host, "version", timeout=1.0)
 
 
 async def listed(host: Host) -> None:
-    """A service that knows nothing of its host: it serves what is in its file, and asks another for its own."""
+    """Serve a file's contents, or fetch another host's, using plain sockets and no `Host` methods."""
     name = socket.gethostname()
     Path("name.txt").write_text(name)
 
@@ -179,7 +179,7 @@ class Listed(KeptRegister):
 
     @operation(through=("n1", "n2", "n3"), of=("n1", "n2", "n3"), timeout=1.0)
     async def name_of(self, client: Client, through: str, of: str) -> object:
-        """Ask one host for what is in the file of another."""
+        """Ask one host for the contents of another host's file."""
         try:
             async with await trio.open_tcp_stream(through, 7000) as stream:
                 await stream.send_all(of.encode())
@@ -189,7 +189,7 @@ class Listed(KeptRegister):
 
 
 async def forks(host: Host) -> None:
-    """A program whose machine runs more than one process."""
+    """Run a program that starts a child process."""
     if os.fork() == 0:
         while True:
             Path("child.new").write_text(str(host.incarnation))
@@ -213,19 +213,19 @@ class BrokenTextError(Exception):
 
 
 class Hostile(KeptRegister):
-    """Programs that a supervisor has trouble with."""
+    """A scenario whose programs are hard to supervise."""
 
     hosts: ClassVar = {"n1": forks, "n2": closes_everything, "n3": odd_text}
     properties: ClassVar = []
 
     @operation(timeout=1.0)
     async def leaves(self, client: Client) -> None:
-        """Ends its process, it thinks."""
+        """An operation that tries to exit its process."""
         raise SystemExit(0)
 
 
 async def floods(host: Host) -> None:
-    """Numbered bytes, one after the other, to whoever connects."""
+    """Send numbered bytes to each connection."""
 
     async def send(stream: trio.SocketStream) -> None:
         with suppress(trio.BrokenResourceError):
@@ -237,7 +237,7 @@ async def floods(host: Host) -> None:
 
 
 async def drinks(host: Host) -> None:
-    """Reads a little at a time, and looks at something else whenever nothing has come."""
+    """Read in small pieces, cancelling each read that has to wait."""
     await trio.sleep(0.3)
     stream = await trio.open_tcp_stream("n1", 9000)
     got, last = b"", 0
@@ -251,14 +251,14 @@ async def drinks(host: Host) -> None:
 
 
 class Streams(KeptRegister):
-    """A stream, whose reader gives up waiting again and again."""
+    """A stream whose reader repeatedly times out."""
 
     hosts: ClassVar = {"n1": floods, "n2": drinks, "n3": floods, "n4": floods}
     properties: ClassVar = []
 
 
 async def accountant(host: Host) -> None:
-    """Says how much memory it may use."""
+    """Report the host's memory limit."""
     while True:
         message = await host.receive()
         message.reply("none" if host.memory_limit is None else host.memory_limit)
@@ -276,7 +276,7 @@ class Accounts(Scenario):
 
 
 async def teller(host: Host) -> None:
-    """Says how far its clocks are ahead of the monotonic one, and what is in its files."""
+    """Report the wall clocks' offsets from the monotonic clock, and the files' contents."""
     epoch = time.time() - time.monotonic() if host.incarnation == 1 else float((await host.disk.read("the-epoch")).decode())
     if host.incarnation == 1:
         await host.disk.write("log/one", bytes(16))
@@ -305,10 +305,10 @@ class Clocks(Scenario):
 
     @operation()
     async def ahead(self, client: Client) -> object:
-        """Ask how far its clocks are ahead."""
+        """Return the host's clock offsets."""
         return await client.request("n1", "ahead", timeout=1.0)
 
     @operation()
     async def read(self, client: Client) -> object:
-        """Ask what is in its files."""
+        """Return the contents of the host's files."""
         return await client.request("n1", "read", timeout=1.0)

@@ -1,4 +1,4 @@
-"""The same programs as operating-system processes: they are killed, stopped and cut off, and judged by the same checkers."""
+"""Programs on real processes are killed, paused and partitioned, and checked by the same properties as in the simulator."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def both(schedule, folder):
 
 
 def shape(record):
-    """What a run was like, without its times."""
+    """Summarize a run without its times."""
     operations = [(op.process, op.function, op.argument, op.outcome, op.result) for op in record.history.operations]
     strikes = [(strike.fault, strike.effect, strike.hosts) for strike in record.strikes]
     verdicts = [(verdict.name, verdict.status) for verdict in record.verdicts]
@@ -62,7 +62,7 @@ TORTURE = (
     Call(8.2, "c2", "write", {"value": 3}),
     Call(11.2, "c1", "read", {"through": "n3"}),
 )
-"""With seconds to spare where a process has to be started: the machine may be busy."""
+"""Build a schedule with spare seconds for process startup on a busy machine."""
 
 
 def test_one_schedule_both_ways_has_the_same_verdicts_and_the_same_shape(tmp_path):
@@ -85,7 +85,7 @@ def test_a_write_that_was_only_in_memory_is_lost_both_ways(tmp_path):
         Call(3.5, "c2", "read", {"through": "n3"}),
     )
     simulated, real = both(Schedule(KEPT, 1, actions, mutant="forgetful"), tmp_path)
-    # The simulation ends with the read that nothing explains; a real run goes on until it is calm, and is judged then.
+    # The simulation stops at the invalid read.  A real run finishes its recovery phase and is checked afterward.
     assert shape(real)[:2] == shape(simulated)[:2]
     assert shape(real)[3] == [*shape(simulated)[3], ("calm", None)]
     assert real.failure is not None
@@ -151,7 +151,7 @@ def test_programs_that_crash_exit_return_or_spin_get_their_verdict_and_leave_not
     assert {host: detail["error"] for host, detail in crashes.items()} == {"n2": "KeyError", "n3": "Exit"}
     assert "real_registers.py" in crashes["n2"]["where"]
     assert "status 7" in crashes["n3"]["message"]
-    # It is begun again in the calm phase, as a supervisor would, and as in the simulator.
+    # The host is restarted in the recovery phase, as in the simulator.
     assert [event.host for event in real.history if isinstance(event, Incident) and event.kind == "exit"] == ["n4", "n4"]
     assert real.failure is not None
     assert real.failure.name == "NoCrash"
@@ -159,7 +159,7 @@ def test_programs_that_crash_exit_return_or_spin_get_their_verdict_and_leave_not
     assert not living()
 
 
-def test_what_a_supervisor_has_trouble_with_ends_with_a_verdict_and_leaves_nothing_behind(tmp_path):
+def test_misbehaving_programs_get_a_verdict_and_leave_no_processes(tmp_path):
     reference = f"{FILE}:Hostile"
     actions = (
         Call(0.3, "c1", "leaves"),
@@ -189,7 +189,7 @@ def test_a_stream_loses_nothing_to_a_partition_though_its_reader_gives_up_waitin
     assert read > 300
 
 
-def test_orders_to_a_host_that_is_stopped_hold_up_nobody(tmp_path):
+def test_messages_to_a_paused_host_do_not_block_the_supervisor(tmp_path):
     flapping = (
         Inject(0.3, Pause(target="n3", duration=2.0)),
         Inject(0.4, Flap(target="n2", period=0.005, duration=1.5)),
@@ -201,7 +201,7 @@ def test_orders_to_a_host_that_is_stopped_hold_up_nobody(tmp_path):
     assert real.ended < 8
 
 
-def test_a_limit_on_memory_is_told_to_the_program_and_to_its_next_incarnation_both_ways(tmp_path):
+def test_a_memory_limit_reaches_the_program_and_its_next_incarnation_both_ways(tmp_path):
     reference = f"{FILE}:Accounts"
     actions = (
         Call(0.2, "c1", "limit"),
@@ -252,13 +252,13 @@ def test_files_are_damaged_alike_both_ways_and_only_the_one_that_is_named(tmp_pa
     assert (tmp_path / "n1/disk/log/one").read_bytes() == b"\x08" + bytes(15)
 
 
-def test_a_fault_that_no_real_machine_suffers_on_demand_does_nothing_and_says_so(tmp_path):
+def test_a_simulator_only_fault_reports_no_effect(tmp_path):
     schedule = Schedule(KEPT, 1, (Inject(0.1, DiskFull(target="n1", duration=0.1)),))
     (strike,) = run_for_real(schedule, find_scenario(KEPT), tmp_path, reference=KEPT).strikes
     assert (strike.effect, strike.detail) == ("nothing", "cannot be done to real processes")
 
 
-def test_a_run_that_is_stopped_is_judged_by_what_it_was(tmp_path):
+def test_a_stopped_run_is_checked_on_its_partial_history(tmp_path):
     lasted = [0.0]
     schedule = Schedule(KEPT, 1, (Call(0.0, "c1", "read", {"through": "n1"}), Call(60.0, "c1", "read", {"through": "n1"})))
     real = run_for_real(
@@ -274,7 +274,7 @@ def test_a_run_that_is_stopped_is_judged_by_what_it_was(tmp_path):
     assert real.status is Status.VALID
 
 
-def test_a_folder_with_something_in_it_is_refused_and_left_alone(tmp_path):
+def test_a_non_empty_folder_is_rejected_and_left_alone(tmp_path):
     (tmp_path / "mine").write_text("precious")
     with pytest.raises(FolderError, match=r"there is something in .* already"):
         run_for_real(Schedule(KEPT, 1), find_scenario(KEPT), tmp_path, reference=KEPT)
@@ -305,7 +305,7 @@ def test_the_command_runs_for_real_and_leaves_a_history_that_can_be_checked(tmp_
 
 
 def living():
-    """The processes of hosts that this one has started and that still run; others may be running tests of their own."""
+    """Return the host processes that this test process started and that still run."""
     shown = subprocess.run(["ps", "-eo", "ppid,args"], capture_output=True, text=True, check=True).stdout.splitlines()
     return [line for line in shown if line.split()[0] in (str(os.getpid()), "1") and "killpoint.real.process" in line]
 
@@ -316,7 +316,7 @@ def killpoint(*arguments):
 
 
 def test_a_call_to_a_busy_client_does_not_begin_and_the_record_says_so(tmp_path):
-    """Whoever is killed for good does not answer, and the client waits."""
+    """A host that stays dead never answers, so the client stays busy."""
     actions = (
         Inject(0.1, Kill(target="n1")),
         Call(0.2, "c1", "write", {"value": 1}),
@@ -326,7 +326,7 @@ def test_a_call_to_a_busy_client_does_not_begin_and_the_record_says_so(tmp_path)
     assert simulated.missed == real.missed == {2: "c1 was busy"}
 
 
-def test_the_trace_says_what_became_of_every_fault(tmp_path):
+def test_the_trace_records_the_outcome_of_every_fault(tmp_path):
     actions = (Inject(0.1, Kill(target="n1")), Inject(0.2, Kill(target="n1")), Inject(0.3, Loss(target="n2")))
     _, real = both(Schedule(KEPT, 1, actions, budget="unlimited"), tmp_path / "run")
     assert real.trace is not None

@@ -1,4 +1,4 @@
-"""What a process in service writes down beside its data."""
+"""The synced log sizes that a service saves next to its data."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from killpoint.real.service.disk import ServiceDisk
 from killpoint.real.service.status_log import Journal
 
 
-def test_sizes_that_cannot_be_written_down_now_are_written_later(tmp_path):
-    marks = tmp_path / "later" / "marks.json"  # a folder that is not there fails as a full disk does
+def test_a_failed_save_of_the_sizes_is_retried(tmp_path):
+    marks = tmp_path / "later" / "marks.json"  # a missing folder fails like a full disk
 
     async def main():
         disk = ServiceDisk(tmp_path / "data", marks, Journal("n1", sys.stderr))

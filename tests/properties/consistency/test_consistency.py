@@ -1,4 +1,4 @@
-"""Weaker models of consistency: a planted violation of each and what is said of it, what is decided fast, and what stays unknown."""
+"""The weak consistency models: planted violations, their explanations, long histories and unknown verdicts."""
 
 import random
 import time
@@ -48,13 +48,13 @@ def told(*rows: str) -> list[Operation]:
 
 
 STALE = told("a 0-1 w1", "a 2-3 w2", "b 4-5 r1")
-"""A read of what was overwritten, by somebody who cannot know."""
+"""A stale read by a process that has not seen the newer value."""
 
 OLDER = told("a 0-1 w1", "a 2-3 w2", "b 4-5 r2", "b 6-7 r1")
-"""The same, by somebody who has seen the newer value."""
+"""A stale read by a process that has seen the newer value."""
 
 DEKKER = told("a 0-1 wx1", "a 2-3 ry", "b 0-1 wy1", "b 2-3 rx")
-"""Each raises a flag before looking at the other's, which is down: sequential consistency forbids it, and no single key shows it."""
+"""Each process sets its flag and then reads the other's as unset.  Sequential consistency forbids this, but no single key shows it."""
 
 PLANTED: dict[str, tuple[Property, list[Operation], str, tuple[int, ...]]] = {
     "sequential": (SequentiallyConsistent(), OLDER, "no-order", (1, 3)),
@@ -73,7 +73,7 @@ PLANTED: dict[str, tuple[Property, list[Operation], str, tuple[int, ...]]] = {
     "regular": (Regular(), STALE, "stale-read", (0, 1, 2)),
     "strong-regular": (
         Regular(strong=True),
-        # Two writes at once, and two readers who are sure of opposite orders.
+        # Two concurrent writes, and two readers that see opposite orders.
         told("a 0-9 w1", "b 1-8 w2", "c 10-11 r1", "d 12-13 r2"),
         "no-order-of-writes",
         (0, 1, 2, 3),
@@ -103,7 +103,7 @@ PLANTED: dict[str, tuple[Property, list[Operation], str, tuple[int, ...]]] = {
     ),
     "causal": (
         SessionGuarantee("causal", KEYED),
-        # c sees the answer, y, and not the question, x, which a asked after he had asked z.
+        # c sees y but not x, although y depends on x, which a wrote after z.
         told("a 0-1 wx1", "b 2-3 rx1", "b 4-5 wy1", "c 6-7 ry1", "c 8-9 rx"),
         "causal",
         (0, 4),
@@ -112,7 +112,7 @@ PLANTED: dict[str, tuple[Property, list[Operation], str, tuple[int, ...]]] = {
 
 
 @pytest.mark.parametrize("which", PLANTED)
-def test_every_planted_violation_is_found_and_told(which: str) -> None:
+def test_every_planted_violation_is_found_and_explained(which: str) -> None:
     prop, history, kind, operations = PLANTED[which]
     verdict = verdict_of(prop, events(history))
     assert verdict.status is Status.INVALID
@@ -167,13 +167,13 @@ VALID: dict[str, tuple[Property, list[Operation]]] = {
 
 
 @pytest.mark.parametrize("which", VALID)
-def test_what_a_model_allows(which: str) -> None:
+def test_allowed_histories_are_valid(which: str) -> None:
     prop, history = VALID[which]
     assert verdict_of(prop, events(history)).status is Status.VALID
     assert Linearizable(getattr(prop, "specification", Register())).judge(history).status is Status.INVALID
 
 
-def test_what_is_said_of_a_stale_read() -> None:
+def test_the_explanation_of_a_stale_read() -> None:
     verdict = Regular().judge(STALE)
     assert verdict.reason == "b read 1, which had been overwritten"
     assert verdict.evidence is not None
@@ -184,7 +184,7 @@ def test_what_is_said_of_a_stale_read() -> None:
     )
 
 
-def test_what_is_said_where_no_order_exists() -> None:
+def test_the_explanation_when_no_order_exists() -> None:
     verdict = SequentiallyConsistent(KEYED).judge(DEKKER)
     assert verdict.evidence is not None
     assert verdict.evidence.lines[-1] == "So each of them would have to come before itself, in any order that respects the processes."
@@ -192,7 +192,7 @@ def test_what_is_said_where_no_order_exists() -> None:
     assert "b write(('y', 1)) overwrote what a read(('y', None)) -> ('y', None) saw" in verdict.evidence.lines
 
 
-def test_a_store_says_in_its_own_words_why_no_order_exists() -> None:
+def test_the_explanation_quotes_the_specifications_refusal() -> None:
     append = operation(0, "append", ("x", "a"), None, (0, 1), process="c")
     verdict = SequentiallyConsistent(KeyValue()).judge([append, operation(1, "get", "x", "", (2, 3), process="c")])
     assert verdict.evidence is not None
@@ -203,7 +203,7 @@ def test_a_store_says_in_its_own_words_why_no_order_exists() -> None:
 
 
 def test_a_client_whose_outcome_is_unknown_begins_a_new_session() -> None:
-    """As readers name them: `4`, and after an operation of unknown outcome `4/2`."""
+    """History readers name a process `4`, and `4/2` after an unknown outcome."""
     history = told("4 0-? w1", "5 1-2 r1", "4/2 3-4 r")
     assert SessionGuarantee("read-your-writes").judge(history).status is Status.VALID
     assert SequentiallyConsistent().judge(history).status is Status.VALID
@@ -211,7 +211,7 @@ def test_a_client_whose_outcome_is_unknown_begins_a_new_session() -> None:
     assert SessionGuarantee("read-your-writes").judge(together).status is Status.INVALID
 
 
-def test_values_that_repeat_leave_it_open_whose_write_was_seen() -> None:
+def test_repeated_values_make_the_verdict_unknown() -> None:
     history = told("a 0-1 w1", "a 2-3 w2", "a 4-5 w1", "b 6-7 r1")
     verdict = SessionGuarantee("monotonic-reads").judge(history)
     assert verdict.status is Status.UNKNOWN
@@ -242,7 +242,7 @@ def test_any_specification_may_be_sequentially_consistent() -> None:
     assert SequentiallyConsistent(Stack()).judge([*push, early]).status is Status.VALID
 
 
-def test_key_value_stores_are_registers_if_nobody_appends() -> None:
+def test_key_value_stores_without_appends_are_registers() -> None:
     store = [
         operation(0, "put", ("x", "1"), None, (0, 1), process="a"),
         operation(1, "get", "x", "", (2, 3), process="a"),
@@ -258,20 +258,20 @@ def test_key_value_stores_are_registers_if_nobody_appends() -> None:
 
 
 class FromZero(Register):
-    """Holds 0 at first."""
+    """A register whose initial value is 0."""
 
     initial = 0
 
 
 class Capped(Register):
-    """Holds 10 at most."""
+    """A register that holds at most 10."""
 
     def step(self, state: State, call: Call) -> State | Refusal:
         return min(call.argument, 10) if call.function == "write" else super().step(state, call)  # type: ignore[call-overload, no-any-return]
 
 
 @pytest.mark.parametrize("register", [FromZero(), Independent(FromZero())])
-def test_a_register_of_somebodys_own_holds_what_it_says_at_first(register: Specification) -> None:
+def test_a_custom_register_keeps_its_initial_value(register: Specification) -> None:
     def read(value: int) -> list[Operation]:
         keyed = isinstance(register, Independent)
         return [operation(0, "read", ("x", None) if keyed else None, ("x", value) if keyed else value, (0, 1))]
@@ -282,7 +282,7 @@ def test_a_register_of_somebodys_own_holds_what_it_says_at_first(register: Speci
         assert prop.judge(read(1)).status is Status.INVALID
 
 
-def test_a_register_that_steps_otherwise_is_searched_or_refused() -> None:
+def test_a_register_with_a_custom_step_is_searched_or_rejected() -> None:
     lower = [operation(0, "write", 15, None, (0, 1), process="a"), operation(1, "read", None, 10, (2, 3), process="b")]
     assert SequentiallyConsistent(Capped()).judge(lower).status is Status.VALID
     assert BoundedStaleness(Capped()).judge(lower).status is Status.VALID
@@ -305,7 +305,7 @@ def test_a_register_that_steps_otherwise_is_searched_or_refused() -> None:
         (lambda: BoundedStaleness(Capped(), 0.1).judge(STALE), "Capped does not say which operations are reads"),
     ],
 )
-def test_what_makes_no_sense_is_refused(made: Any, said: str) -> None:
+def test_invalid_arguments_are_rejected(made: Any, said: str) -> None:
     with pytest.raises(SpecificationError, match=said):
         made()
 
@@ -349,7 +349,7 @@ def test_lists_keep_guarantees_or_do_not(guarantee: str) -> None:
 
 
 def test_the_order_of_versions_counts() -> None:
-    """The session's own appends in another order than it made them; and lists that contradict each other."""
+    """One session's appends appear out of order, or two lists conflict."""
     backwards = sessions("a ax1", "a ax2", "b rx21")
     assert SessionGuarantee("monotonic-reads", workload="list-append").judge(backwards).status is Status.INVALID
     verdict = SessionGuarantee("monotonic-reads", workload="list-append").judge(sessions("a ax1", "b ax2", "c rx12", "d rx21"))
@@ -358,15 +358,15 @@ def test_the_order_of_versions_counts() -> None:
     assert SessionGuarantee("causal", workload="list-append").judge(sessions("a ax1", "b rx1", "b ax2", "c rx12")).status is Status.VALID
 
 
-def test_who_reads_a_list_knows_what_everybody_knew_who_appended_to_it() -> None:
+def test_a_list_read_inherits_the_causal_past_of_every_appender() -> None:
     """The session of a wrote to y before it appended 1, which is not the last of what c read."""
     history = sessions("a ay1", "a ax1", "b ax2", "c rx12", "c ry")
     for guarantee, status in (("monotonic-writes", Status.INVALID), ("causal", Status.INVALID), ("monotonic-reads", Status.VALID)):
         assert SessionGuarantee(guarantee, workload="list-append").judge(history).status is status
 
 
-def test_a_list_that_ends_with_its_reader_s_append_says_nothing_of_what_will_stand_between() -> None:
-    """The append of a is placed after that of b when it commits, which a need not know of yet."""
+def test_a_trailing_own_append_does_not_fix_its_final_position() -> None:
+    """a's append lands after b's at commit time, and a need not have seen b's yet."""
     history = [
         transaction(0, (("append", "x", 1), ("r", "x", (1,)), ("r", "y", ())), (0, 9), "a"),
         transaction(1, (("append", "y", 1), ("append", "x", 2)), (1, 8), "b"),
@@ -381,7 +381,7 @@ def test_a_list_that_ends_with_its_reader_s_append_says_nothing_of_what_will_sta
 
 
 def replicated(size: int, seed: int, lag: int) -> list[Operation]:
-    """Clients of replicas that follow one log, each at its own distance, and wait for their own writes: sequentially consistent."""
+    """Generate a sequentially consistent history: replicas lag behind one log, and clients wait for their own writes."""
     source = random.Random(seed)
     log: list[tuple[str, int]] = []
     applied = {f"c{number}": 0 for number in range(8)}
@@ -418,7 +418,7 @@ def test_long_histories_of_lagging_replicas_are_decided() -> None:
 
 
 def test_one_read_too_many_in_a_long_history_is_found() -> None:
-    """A client that goes back to what it had seen overwritten."""
+    """One client reads a value that it has already seen overwritten."""
     history = replicated(1500, seed=2, lag=3)
     span = (10_000, 10_001)
     first = next(one for one in history if one.function == "write")
@@ -428,29 +428,29 @@ def test_one_read_too_many_in_a_long_history_is_found() -> None:
         verdict, seconds = judged(prop, history)
         assert verdict.status is Status.INVALID, (prop.name, verdict.reason)
         assert verdict.evidence is not None
-        if not isinstance(prop, Regular | KAtomic):  # to which it is wrong that replicas lag at all
+        if not isinstance(prop, Regular | KAtomic):  # these reject any replica lag
             assert 9_999 in verdict.evidence.operations
         assert seconds < 10
 
 
-def test_without_times_nobody_knows_how_old_a_read_was() -> None:
-    """In a run, the clock may stand still for a while, so it is no mistake."""
+def test_staleness_is_unknown_without_timestamps() -> None:
+    """A simulated clock may not advance for a while, so missing times are not an error."""
     verdict = BoundedStaleness().judge([untimed(one) for one in STALE])
     assert verdict.status is Status.UNKNOWN
     assert "the history has no times" in verdict.reason
 
 
-# ---- what is said of them
+# ---- explanations
 
 
-def test_writes_that_nobody_read_are_not_said_to_lie_between_a_read_and_nothing() -> None:
+def test_the_explanation_of_a_stale_read_of_the_initial_value() -> None:
     verdict = KAtomic(versions=2).judge(told("a 0-1 w1", "a 2-3 w2", "b 4-5 r"))
     assert verdict.evidence is not None
     notes = [line.rpartition("   ")[2] for line in verdict.evidence.lines]
     assert notes == ["had returned before the read was called", "had returned before the read was called", "is too old"]
 
 
-def test_what_was_read_of_a_missing_key_is_told_as_it_was() -> None:
+def test_a_read_of_a_missing_key_is_shown_as_recorded() -> None:
     rows = (("a", "put", ("x", 1), None, (0, 1)), ("a", "get", "x", None, (2, 3)))
     operations = [operation(number, *row[1:], process=row[0]) for number, row in enumerate(rows)]
     verdict = Regular(KeyValue()).judge(operations)
@@ -460,7 +460,7 @@ def test_what_was_read_of_a_missing_key_is_told_as_it_was() -> None:
 
 
 @pytest.mark.parametrize("guarantee", ["monotonic-writes", "writes-follow-reads"])
-def test_a_guarantee_that_is_asked_for_with_monotonic_reads_says_which_of_the_two_is_broken(guarantee: str) -> None:
+def test_the_reason_says_if_only_monotonic_reads_is_violated(guarantee: str) -> None:
     for broken in (OLDER, told("a 0-1 w1", "b 2-3 r1", "b 4-5 r")):
         reason = SessionGuarantee(guarantee).judge(broken).reason
         assert reason.startswith(f"{guarantee} is broken, as monotonic-reads is broken: "), reason

@@ -56,7 +56,7 @@ KEYED: dict[str, tuple[Judge, Oracle]] = {
         for guarantee in GUARANTEES
     },
 }
-"""Models in which several keys have to do with each other."""
+"""Models that relate several keys."""
 
 EACH = HISTORIES // (2 * (len(ALONE) + len(KEYED)))
 
@@ -124,7 +124,7 @@ def test_values_that_repeat_are_decided_too(model: str) -> None:
 
 
 @pytest.mark.parametrize("model", ["strong-regular", "causal"])
-def test_values_that_repeat_are_never_judged_wrongly(model: str) -> None:
+def test_repeated_values_never_give_a_wrong_verdict(model: str) -> None:
     judge, expected = (KEYED if model == "causal" else ALONE)[model]
     source = random.Random(model)
     found: Counter[Status] = Counter()
@@ -137,7 +137,7 @@ def test_values_that_repeat_are_never_judged_wrongly(model: str) -> None:
     assert found[Status.UNKNOWN] > 0
 
 
-def test_stores_with_appends_are_sequentially_consistent_or_it_is_told_what_they_held() -> None:
+def test_stores_with_appends_agree_with_the_oracle_and_show_their_state() -> None:
     source = random.Random("stores")
     tally: Counter[bool] = Counter()
     judge = SequentiallyConsistent(KeyValue()).judge
@@ -151,7 +151,7 @@ def test_stores_with_appends_are_sequentially_consistent_or_it_is_told_what_they
 
 
 def test_the_search_alone_finds_what_saturation_finds() -> None:
-    """With several keys, where the search has to look at all of them at once."""
+    """The history has several keys, so the search must consider them together."""
     source = random.Random("search")
     tally: Counter[bool] = Counter()
     specification = Independent(Register())

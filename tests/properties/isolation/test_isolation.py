@@ -1,4 +1,4 @@
-"""Isolation as a property: verdicts, what people are told, unknown outcomes, malformed and ambiguous histories, long ones."""
+"""The `Isolation` property: verdicts, explanations, unknown outcomes, and malformed, ambiguous or long histories."""
 
 import random
 from typing import Any
@@ -24,7 +24,7 @@ def test_a_history_without_anomalies_is_valid() -> None:
     assert Isolation().judge([]).reason == "there are no transactions to judge"
 
 
-def test_the_cycle_is_told_with_its_reasons_and_what_is_left() -> None:
+def test_evidence_explains_the_cycle_and_lists_the_remaining_levels() -> None:
     verdict = Isolation("serializable").judge(WRITE_SKEW)
     assert verdict.signature == ("Isolation(serializable, list-append)", "G2-item")
     assert verdict.evidence is not None
@@ -40,13 +40,13 @@ def test_the_cycle_is_told_with_its_reasons_and_what_is_left() -> None:
     assert verdict.evidence.operations == (0, 1)
 
 
-def test_a_level_that_allows_what_was_found_holds_and_says_so() -> None:
+def test_a_valid_verdict_mentions_allowed_anomalies() -> None:
     verdict = Isolation("snapshot-isolation").judge(WRITE_SKEW)
     assert verdict.status is Status.VALID
     assert verdict.reason == "nothing that snapshot-isolation forbids was read; but for G2-item, which this level allows"
 
 
-def test_every_kind_of_edge_is_put_into_words() -> None:
+def test_every_kind_of_edge_is_explained() -> None:
     history = [
         transaction(0, (("append", "x", 2),), (0, 1), "a"),
         transaction(1, (("append", "x", 1),), (2, 3), "a"),
@@ -68,7 +68,7 @@ def test_every_kind_of_edge_is_put_into_words() -> None:
 
 
 def test_an_unknown_outcome_counts_once_it_was_seen() -> None:
-    """A crashed transaction whose write nobody saw did nothing; one that was seen did all of it."""
+    """A transaction of unknown outcome counts as committed only if one of its writes was read."""
     crashed = transaction(0, (("append", "x", 1), ("append", "y", 1)), (0, None))
     blind = transaction(1, (("r", "y", ()),), (5, 6))
     assert Isolation().judge([crashed, blind]).status is Status.VALID
@@ -100,12 +100,12 @@ def events(operations: list[Operation]) -> list[Any]:
     return sorted(rows, key=lambda event: event.index)
 
 
-def test_a_monitor_says_what_the_history_says() -> None:
+def test_the_monitor_agrees_with_the_batch_check() -> None:
     history = History(events(WRITE_SKEW))
     assert verdict_of(Isolation(), history) == Isolation().judge(history.operations)
 
 
-def test_a_long_run_is_stopped_on_the_way() -> None:
+def test_a_violation_stops_a_long_run_early() -> None:
     quiet = [transaction(10 + n, (("append", "z", n),), (10 + 2 * n, 11 + 2 * n)) for n in range(100)]
     monitor = Isolation().start()
     fed = 0
@@ -120,8 +120,8 @@ def test_a_long_run_is_stopped_on_the_way() -> None:
     assert fed < 60
 
 
-def test_a_value_that_is_written_later_is_not_held_against_a_run_on_the_way() -> None:
-    """Reading what is only written afterwards can be serializable; it goes against real time."""
+def test_a_value_written_later_does_not_stop_the_run() -> None:
+    """Reading a value that is written later can be serializable, but it violates real time."""
     early = [transaction(n, (("r", "x", (1,)),) if n == 0 else (("append", "z", n),), (2 * n, 2 * n + 1)) for n in range(40)]
     history = [*early, transaction(90, (("append", "x", 1),), (200, 201))]
     assert verdict_of(Isolation("serializable"), events(history)).status is Status.VALID
@@ -137,7 +137,7 @@ def test_other_operations_can_be_left_out() -> None:
     assert verdict_of(Isolation(functions=frozenset({"txn"})), mixed).status is Status.INVALID
 
 
-# -- what cannot be judged ----------------------------------------------------------------------------
+# -- ambiguous and malformed histories ----------------------------------------------------------------
 
 
 def what_was_read(workload: str, *values: int) -> Any:
@@ -160,8 +160,8 @@ def test_repeated_values_that_were_read_are_unknown(workload: str) -> None:
 
 
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
-def test_repeated_values_accuse_nobody(workload: str) -> None:
-    """Equal versions that nobody read are two, and one's own read of a value that one writes twice is no read of the future."""
+def test_repeated_values_cause_no_false_violation(workload: str) -> None:
+    """Equal unread versions are distinct, and reading an own write that is later repeated is not a future read."""
     write = "append" if workload == "list-append" else "w"
     twice = ((write, "x", 1), ("r", "x", what_was_read(workload, 1)), (write, "x", 1))
     assert Isolation("read-uncommitted", workload).judge([transaction(0, twice, (0, 1))]).status is Status.UNKNOWN
@@ -192,22 +192,22 @@ def test_a_repeated_value_does_not_hide_what_other_keys_show(workload: str) -> N
     assert (lenient.status, "not a unique value of z" in lenient.reason) == (Status.UNKNOWN, True)
 
 
-def test_writing_what_a_register_begins_with_is_unknown() -> None:
+def test_writing_the_initial_value_is_unknown() -> None:
     history = [transaction(0, (("w", "x", None),), (0, 1)), transaction(1, (("r", "x", None),), (2, 3))]
     verdict = Isolation(workload="rw-register").judge(history)
     assert verdict.status is Status.UNKNOWN
     assert "what every key begins with was written to x as well" in verdict.reason
 
 
-def test_what_is_to_be_read_may_be_written_without_a_place_for_it() -> None:
-    """As some of Elle's own tests invoke transactions: `[:r :x]`."""
+def test_reads_may_omit_the_value_placeholder() -> None:
+    """Some of Elle's own tests invoke reads as `[:r :x]`."""
     history = [raw((("r", "x"), ("append", "x", 1)), (("r", "x", ()), ("append", "x", 1)))]
     assert Isolation().judge(history).status is Status.VALID
     with pytest.raises(SpecificationError, match="a micro-operation is a triple"):
         Isolation().judge([raw((("r", "x"), ("append", "x")), (("r", "x", ()), ("append", "x", 1)))])
 
 
-def test_levels_and_workloads_that_there_are_not_are_refused() -> None:
+def test_unknown_levels_and_workloads_are_rejected() -> None:
     with pytest.raises(SpecificationError, match="no level of isolation 'high': there are strict-serializable, "):
         Isolation("high")
     with pytest.raises(SpecificationError, match="no workload 'queue': there are list-append and rw-register"):
@@ -245,7 +245,7 @@ MALFORMED = [
 
 
 @pytest.mark.parametrize(("operation", "expected"), MALFORMED)
-def test_malformed_transactions_are_refused_in_a_sentence(operation: Operation, expected: str) -> None:
+def test_malformed_transactions_get_a_clear_error(operation: Operation, expected: str) -> None:
     with pytest.raises(SpecificationError) as caught:
         Isolation().judge([operation])
     assert str(caught.value).startswith("list-append: operation 7 of process c: ")
@@ -257,8 +257,8 @@ def test_writes_alone_need_no_result() -> None:
     assert Isolation().judge(history).status is Status.VALID
 
 
-def test_whatever_comes_is_judged_or_refused() -> None:
-    """10,000 transactions made of anything: a verdict or a `HistoryError` that names the operation, and nothing else."""
+def test_arbitrary_input_is_checked_or_rejected() -> None:
+    """Each of 10,000 arbitrary transactions gives a verdict or a `HistoryError` that names the operation."""
     source = random.Random("isolation")
     atoms: list[Any] = [None, 1, 2, True, 1.0, "x", "r", "append", "w", (), (1,), (1, 2), [], {}, float("nan"), b"x"]
 
@@ -294,7 +294,7 @@ def test_whatever_comes_is_judged_or_refused() -> None:
 
 
 def long_history(size: int, workload: str, lag: int) -> list[Operation]:
-    """Twenty transactions at a time; each reads a key as it was up to `lag` transactions before it took effect."""
+    """Generate twenty concurrent transactions at a time, whose reads are up to `lag` transactions stale."""
     source = random.Random(size)
     state: dict[int, list[int]] = {}
     past: list[tuple[int, int]] = []
@@ -312,17 +312,17 @@ def long_history(size: int, workload: str, lag: int) -> list[Operation]:
 
 
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
-def test_long_histories_come_to_an_end(workload: str) -> None:
+def test_long_histories_are_decided(workload: str) -> None:
     assert Isolation(workload=workload).judge(long_history(20_000, workload, 0)).status is Status.VALID
 
 
-def test_long_histories_full_of_anomalies_come_to_an_end() -> None:
+def test_long_histories_full_of_anomalies_are_decided() -> None:
     analysis = analyse(long_history(20_000, "list-append", 60))
     assert "strict-serializable" in analysis.ruled_out
     assert analyse(long_history(3_000, "rw-register", 60), "rw-register").anomalies
 
 
-def test_a_long_cycle_is_told_in_part() -> None:
+def test_a_long_cycle_is_abbreviated() -> None:
     """A thousand transactions, each of which misses what the next appends."""
     size = 1000
     ring = [(("r", n, ()), ("append", (n + 1) % size, 1)) for n in range(size)]
@@ -333,7 +333,7 @@ def test_a_long_cycle_is_told_in_part() -> None:
     assert "and so on, through 980 transactions more, back to T" in " ".join(verdict.evidence.lines)
 
 
-def test_thousands_of_lost_updates_come_to_an_end() -> None:
+def test_thousands_of_lost_updates_are_decided() -> None:
     history = [transaction(n, (("r", "x", ()), ("append", "x", n)), (n, 50_000 + n)) for n in range(5_000)]
     analysis = analyse(history)
     assert dict(analysis.counts) == {"lost-update": 4_999, "G2-item": 1}

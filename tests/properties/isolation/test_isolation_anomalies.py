@@ -1,4 +1,4 @@
-"""One planted violation for every anomaly: it is found, under its name, and rules out what it must and no more."""
+"""Each anomaly, planted once, is found under its name and rules out exactly the expected levels."""
 
 from typing import Any
 
@@ -27,12 +27,12 @@ def parts(workload: str, text: str) -> tuple[Any, ...]:
 
 
 def together(workload: str, *texts: str) -> Plant:
-    """Transactions that all overlap, each of a process of its own."""
+    """Build fully concurrent transactions, each in its own process."""
     return [transaction(number, parts(workload, text), (number, 100 + number)) for number, text in enumerate(texts)]
 
 
 def broken(workload: str, suffix: str, first: str, last: str, *others: str) -> Plant:
-    """`first` ended before `last` began, in the same process or in another; the others overlap with both."""
+    """Build a history in which `first` completes before `last` begins, and the others overlap both."""
     process = "p" if suffix == "-process" else None
     ends = [
         transaction(0, parts(workload, first), (0, 50), process),
@@ -95,11 +95,11 @@ SPARED = {
     "G-nonadjacent-realtime": "strong-session-serializable",
     "G2-item-realtime": "strong-snapshot-isolation",
 }
-"""A strong level that each leaves standing.  Of single items G-nonadjacent is G2-item as well, so repeatable read falls too."""
+"""A strong level that each anomaly allows.  G-nonadjacent is also G2-item, so it rules out repeatable read."""
 
 
 WEAK = {"G-single": {"OTV"}, "G-single-process": {"fractured-read"}}
-"""What some of these cycles show of weak levels as well: who read half of a transaction, and who missed his own session's past."""
+"""The weak anomalies that some of these cycles also contain."""
 
 
 def planted(kind: str, workload: str = "list-append") -> Plant:
@@ -126,7 +126,7 @@ def test_every_cycle_is_found_under_its_name(kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", [kind for kind, level in SPARED.items() if level is not None and kind != "G-nonadjacent"])
-def test_every_cycle_leaves_what_allows_it(kind: str) -> None:
+def test_a_cycle_does_not_rule_out_levels_that_allow_it(kind: str) -> None:
     level = SPARED[kind]
     assert level is not None
     verdict = Isolation(level).judge(planted(kind))
@@ -136,12 +136,12 @@ def test_every_cycle_leaves_what_allows_it(kind: str) -> None:
 
 @pytest.mark.parametrize("kind", [kind for kind in RULED_OUT if not kind.startswith("G0")])
 def test_registers_show_the_same_cycles(kind: str) -> None:
-    """All but G0, since reads of registers do not show the order of writes."""
+    """G0 is excluded, because register reads do not reveal the order of writes."""
     history = planted(kind, "rw-register")
     assert kinds(analyse(history, "rw-register")) == {kind} | WEAK.get(kind, set())
 
 
-def test_a_cycle_goes_round_and_is_as_short_as_can_be() -> None:
+def test_a_reported_cycle_is_closed_and_minimal() -> None:
     for kind in RULED_OUT:
         (anomaly,) = (one for one in analyse(planted(kind)).anomalies if one.kind == kind)
         assert [step.after for step in anomaly.steps] == [*(step.before for step in anomaly.steps[1:]), anomaly.steps[0].before]
@@ -199,12 +199,12 @@ def test_registers_show_the_other_anomalies(kind: str) -> None:
 
 
 def test_every_anomaly_is_planted_somewhere() -> None:
-    """Those of weak levels in `test_isolation_weak.py`."""
+    """The weak anomalies are planted in `test_isolation_weak.py`."""
     assert {*RULED_OUT, *OTHERS, "cyclic-versions", "OTV", "OTV-process", "fractured-read", "causality-violation"} == {*ANOMALIES}
 
 
 def one_after_another(workload: str, *texts: str) -> Plant:
-    """Transactions that do not overlap, the process before a colon."""
+    """Build sequential transactions, each written as `process:micro-operations`."""
     found = []
     for number, text in enumerate(texts):
         process, _, rest = text.partition(":")
@@ -231,7 +231,7 @@ def test_assumptions_about_keys_give_the_order_of_versions() -> None:
         assert any(line.endswith(shown) for line in cycle.lines), cycle.lines
 
 
-def test_assumptions_that_do_not_hold_are_told() -> None:
+def test_violated_assumptions_are_reported() -> None:
     history = one_after_another("rw-register", "a:wx1", "b:rx1", "b:rx")
     assert "cyclic-versions" not in kinds(analyse(history, "rw-register"))
     analysis = analyse(history, "rw-register", sequential_keys=True)
@@ -244,7 +244,7 @@ def test_assumptions_that_do_not_hold_are_told() -> None:
     assert analysis.standing == ()
 
 
-def test_ruling_out_goes_upwards_only() -> None:
+def test_an_anomaly_rules_out_only_stronger_levels() -> None:
     assert ruled_out([]) == ()
     assert strongest([]) == ("strict-serializable",)
     assert strongest(["G2-item"]) == ("strong-snapshot-isolation",)
@@ -263,8 +263,8 @@ def test_ruling_out_goes_upwards_only() -> None:
 
 
 @pytest.mark.parametrize("read", ["43", "431", "4"])
-def test_what_a_transaction_appended_first_comes_first(read: str) -> None:
-    """Nobody else contradicts the read, but no order of the transactions makes such a list."""
+def test_appends_of_one_transaction_keep_their_order(read: str) -> None:
+    """No other read contradicts this one, but no order of the transactions produces its list."""
     verdict = Isolation("strict-serializable").judge(one_after_another("list-append", "a:ax3 ax4", "b:ax1", f"c:rx{read}"))
     assert verdict.evidence is not None
     assert any("T0 appended 3 before 4" in line for line in verdict.evidence.lines) or verdict.evidence.kind == "G1b"

@@ -1,4 +1,4 @@
-"""Telling the kinds of cycles apart, against all simple cycles of small random graphs; strong components against networkx."""
+"""Cycle classification against all simple cycles of small random graphs, and strong components against networkx."""
 
 import random
 from collections import Counter
@@ -42,19 +42,19 @@ def random_graph(source: random.Random, size: int) -> tuple[Dependencies, list[s
     if ring and source.random() < 0.5:
         ring = [max(ring), *(node for node in ring if min(ring) < node < max(ring)), min(ring)]
     pattern = source.choice([[RW, WR], [RW], [RW, RW, WW], kinds])
-    # All of a ring, or all but the edge that real time or a process may make up for.
+    # Add a whole ring, or omit the one edge that real time or process order may supply.
     for place, node in enumerate(ring[: len(ring) - source.randrange(2)]):
         dependencies.add(node, ring[(place + 1) % len(ring)], pattern[place % len(pattern)])
     for _ in range(source.randrange(3 if ring else 2 * size)):
         dependencies.add(source.randrange(size), source.randrange(size), source.choice(kinds))
     if source.random() < 0.3:
         half = source.sample(range(size), size)
-        dependencies._join("x", half[: size // 2], half[size // 2 :])
+        dependencies._add_junction("x", half[: size // 2], half[size // 2 :])
     return dependencies, processes
 
 
 def all_edges(dependencies: Dependencies, processes: list[str]) -> list[Edge]:
-    """Every edge, junctions written out, those of processes and of all real time among them."""
+    """Return every edge, with junctions expanded and process and real-time edges included."""
     count = dependencies.transactions
     found = set()
     for source in range(count):
@@ -90,7 +90,7 @@ def simple_cycles(edges: list[Edge], size: int) -> Iterator[list[int]]:
 
 
 def kind_of(cycle: list[int]) -> str | None:
-    """What a cycle is called; None if it mixes processes with real time, or takes several edges of real time where one does."""
+    """Return a cycle's kind, or None if it mixes process and real-time edges or has several real-time edges."""
     if cycle.count(REALTIME) > 1 or (REALTIME in cycle and PROCESS in cycle):
         return None
     suffix = "-realtime" if REALTIME in cycle else "-process" if PROCESS in cycle else ""
@@ -156,7 +156,7 @@ def test_strong_components_are_those_of_networkx_in_topological_order(density: f
 
 
 def test_a_cycle_may_need_several_edges_of_processes() -> None:
-    """Of real time one edge is always enough, of processes not: two of these five lie on no cycle with a single one."""
+    """One real-time edge always suffices, but two of these five transactions lie only on cycles with several process edges."""
     dependencies = Dependencies([2, 3, 4, 7, 11], [9, 5, 6, 8, 12])
     for source, target, kind in ((1, 2, WR), (3, 0, RW), (4, 1, RW)):
         dependencies.add(source, target, kind)

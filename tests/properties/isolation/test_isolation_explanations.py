@@ -1,4 +1,4 @@
-"""What people are told of transactions that have no order: who they are, where they stand, and for every edge what shows it."""
+"""Explanations name each transaction, give its position and cite a read for every edge."""
 
 import random
 import re
@@ -23,7 +23,7 @@ LISTS = {
     "rw": r"T(?P<r>\d+) read (?P<k>\w) = \[(?P<seen>.*)\], so T\d+ came before T(?P<b>\d+), which appended (?P<q>\d+)",
 }
 OTHERS = re.compile(r" did: |left it|in the beginning")
-"""What weak and forced orders are shown by: which writes somebody saw, and not which values."""
+"""Weak and forced orders are explained by the writes that a reader saw, not by values."""
 
 VERSIONS = re.compile(
     r"(?P<k>\w) was (?P<one>\w+) in T(?P<a>\d+)(?:, which ended before T(?P<b>\d+) began, where it was (?P<two>\w+)"
@@ -32,7 +32,7 @@ VERSIONS = re.compile(
 
 
 def elements(reader: Operation, key: str, seen: str) -> list[str]:
-    """The elements that a sentence says somebody read, who really did."""
+    """Return the elements that a sentence claims were read, after checking that they were."""
     reads = [" ".join(map(str, value)) for function, place, value in reader.result if (function, place) == ("r", key)]  # type: ignore[attr-defined]
     part = seen.strip(" .")  # long lists are shown in part
     assert part in reads or (part != seen and any(part in read for read in reads)), (seen, reads)
@@ -40,7 +40,7 @@ def elements(reader: Operation, key: str, seen: str) -> list[str]:
 
 
 def check_edge(step: Step, operations: Sequence[Operation]) -> None:
-    """What is said of an edge between appenders and readers is so."""
+    """Check that the explanation of an edge between list transactions is true."""
     said = re.fullmatch(LISTS[step.kind], step.why)
     assert said is not None, step.why
     parts, by_id = said.groupdict(), {one.id: one for one in operations}
@@ -60,7 +60,7 @@ def check_edge(step: Step, operations: Sequence[Operation]) -> None:
         assert seen.index(parts["p"]) < seen.index(parts["q"])
 
 
-def test_each_edge_between_lists_is_shown_by_a_read_that_there_was() -> None:
+def test_each_list_edge_cites_a_real_read() -> None:
     source, told = random.Random("edges"), Counter[str]()
     for _ in range(2_500):
         history = random_history(source, "list-append", source.choice(DATABASES), source.randrange(2, 7), keys="xy")
@@ -73,7 +73,7 @@ def test_each_edge_between_lists_is_shown_by_a_read_that_there_was() -> None:
 
 
 @pytest.mark.parametrize("assumption", ["sequential_keys", "linearizable_keys"])
-def test_each_order_of_versions_that_was_assumed_is_shown_by_two_who_met_them(assumption: str) -> None:
+def test_each_assumed_version_order_cites_two_transactions(assumption: str) -> None:
     source, told = random.Random(assumption), 0
     for _ in range(1_500):
         history = random_history(source, "rw-register", source.choice(DATABASES), source.randrange(2, 7), keys="xy")
@@ -93,7 +93,7 @@ def test_each_order_of_versions_that_was_assumed_is_shown_by_two_who_met_them(as
     assert told > 25
 
 
-def test_a_lost_append_is_told_with_the_read_that_misses_it() -> None:
+def test_a_lost_append_cites_the_read_that_misses_it() -> None:
     history = [
         transaction(0, (("append", "x", 3),), (0, 1), "1"),
         transaction(1, (("append", "x", 4),), (2, 3), "2"),
@@ -110,7 +110,7 @@ def test_a_lost_append_is_told_with_the_read_that_misses_it() -> None:
     )
 
 
-def test_who_shows_an_order_is_named_with_a_place_where_he_is_first_mentioned() -> None:
+def test_a_witness_has_its_position_at_first_mention() -> None:
     history = [
         transaction(0, (("append", "x", 1), ("append", "y", 1)), (0, 9)),
         transaction(1, (("append", "x", 2), ("append", "y", 2)), (1, 8)),
@@ -126,7 +126,7 @@ def test_who_shows_an_order_is_named_with_a_place_where_he_is_first_mentioned() 
 
 
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
-def test_no_transaction_is_named_before_it_is_said_where_it_stands(workload: str) -> None:
+def test_no_transaction_is_named_before_its_position_is_given(workload: str) -> None:
     source, told = random.Random(workload), 0
     for _ in range(1_000):
         history = random_history(source, workload, source.choice(DATABASES), source.randrange(2, 8), keys="xyz")
@@ -140,7 +140,7 @@ def test_no_transaction_is_named_before_it_is_said_where_it_stands(workload: str
     assert told > 50
 
 
-def test_places_are_looked_up_once_and_only_for_those_that_are_told() -> None:
+def test_positions_are_looked_up_once_and_only_for_shown_transactions() -> None:
     history = [transaction(n, (("append", "z", n),), (10 * n, 10 * n + 5)) for n in range(2_000)]
     skew = [
         transaction(5_000, (("append", "x", 1), ("r", "y", ())), (0, 3)),
@@ -158,7 +158,7 @@ def test_places_are_looked_up_once_and_only_for_those_that_are_told() -> None:
     assert asked == [[5_000, 5_001]]
 
 
-def test_a_transaction_is_told_with_all_that_it_did_and_how_it_ended() -> None:
+def test_the_legend_shows_micro_operations_and_outcome() -> None:
     told = (("append", "x", "a b"), ("r", 5, ("T7", 3)))
     done = transaction(0, told, (0, 1))
     assert deeds(done) == ["append 'a b' to x", "read 5 = ['T7' 3]"]
@@ -175,7 +175,7 @@ def test_a_transaction_is_told_with_all_that_it_did_and_how_it_ended() -> None:
     )
 
 
-def test_of_a_long_list_the_part_in_question_is_shown() -> None:
+def test_a_long_list_is_shortened_to_the_relevant_part() -> None:
     long = tuple(range(100))
     assert shown(long) == "[... 94 95 96 97 98 99]"
     assert shown(long, 40, 41) == "[... 36 37 38 39 40 41 ...]"
@@ -192,8 +192,8 @@ def test_every_kind_of_anomaly_has_a_meaning() -> None:
 
 
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
-def test_levels_that_are_said_to_stand_do(workload: str) -> None:
-    """Whichever level was asked for."""
+def test_levels_reported_as_standing_do_hold(workload: str) -> None:
+    """This holds whichever level was requested."""
     told = 0
     for seed in range(150):
         source = random.Random(seed)

@@ -1,4 +1,4 @@
-"""What follows from reads and what does not, where other checkers were reported to go wrong."""
+"""Sound and unsound inferences from reads, including cases that other checkers were reported to get wrong."""
 
 import pytest
 from isolation_oracle import transaction
@@ -12,7 +12,7 @@ from killpoint.properties.verdict import Status
 Plant = list[Operation]
 
 
-def test_of_lists_that_contradict_each_other_only_the_common_beginning_orders_anything() -> None:
+def test_only_the_common_prefix_of_conflicting_lists_is_ordered() -> None:
     history = together("list-append", "ax1 ay1", "ax2 ay2", "rx12", "rx21", "ry21")
     assert kinds(analyse(history)) == {"incompatible-order"}
     assert "strong-read-uncommitted" in analyse(history).standing
@@ -20,7 +20,7 @@ def test_of_lists_that_contradict_each_other_only_the_common_beginning_orders_an
 
 
 def test_reads_of_ones_own_appends_order_nothing() -> None:
-    """A database that keeps appends to itself until the commit is read committed, whatever the transaction sees meanwhile."""
+    """A database that buffers appends until commit is read committed, whatever the transaction reads meanwhile."""
     history = together("list-append", "ax1 ry rx21", "ax2 rz", "ax3", "rx231")
     assert Isolation("read-committed").judge(history).status is Status.VALID
     history = together("list-append", "ax1 rx1 rx21", "ax2", "ax3", "rx231")
@@ -36,11 +36,11 @@ STRAYS = {
     "duplicate-elements": ("ax3", "rx ax2 rx22"),
     "duplicate-elements of others": ("ax3", "rx ax2 rx332"),
 }
-"""Transactions of which the second sees another state after its own append than before, and one that nobody ever committed."""
+"""Histories in which a read after an own append shows a different, uncommitted state."""
 
 
 @pytest.mark.parametrize("name", STRAYS)
-def test_what_a_read_that_differs_holds_must_have_been_committed(name: str) -> None:
+def test_a_nonrepeatable_read_must_show_a_committed_state(name: str) -> None:
     kind = name.split(maxsplit=1)[0]
     writer, reader = together("list-append", *STRAYS[name])
     if kind == "G1a":
@@ -74,7 +74,7 @@ def test_assumptions_that_do_not_hold_for_a_key_are_dropped_for_it() -> None:
     assert kinds(analyse([*writers, *readers], "rw-register", sequential_keys=True)) == {"cyclic-versions"}
 
 
-def test_a_cycle_through_many_readers_and_writers_is_told_without_what_stands_between() -> None:
+def test_junctions_are_hidden_in_a_reported_cycle() -> None:
     readers = ["rx ry1", *["rx"] * 9]
     writers = ["ax1 ay1", *[f"ax{number}" for number in range(2, 10)]]
     (anomaly,) = (one for one in analyse(together("list-append", *readers, *writers)).anomalies if one.kind == "G-single")
@@ -82,7 +82,7 @@ def test_a_cycle_through_many_readers_and_writers_is_told_without_what_stands_be
     assert "T0 read x = [], so T0 came before T10, which appended 1" in " ".join(anomaly.lines)
 
 
-def test_the_evidence_is_of_what_the_level_forbids() -> None:
+def test_evidence_shows_an_anomaly_that_the_level_forbids() -> None:
     history = [
         transaction(0, parts("list-append", "ax1 ry"), (0, 1)),
         transaction(1, parts("list-append", "ay1 rx"), (2, 3)),
@@ -94,10 +94,10 @@ def test_the_evidence_is_of_what_the_level_forbids() -> None:
         assert evidence.kind == kind
 
 
-# -- what other checkers were reported to miss --------------------------------------------------------
+# -- anomalies that other checkers were reported to miss ----------------------------------------------
 
 
-def test_an_append_that_nobody_read_comes_after_all_that_were_read() -> None:
+def test_an_unread_append_follows_all_read_appends() -> None:
     """An example of the paper on Elle, which Elle itself passed for a while."""
     texts = ("ax1 ax3 ax4 ay2 ay3 ay4 ay5 az1 az2", "ay8 rx134", "az4 ry23458 rz124 rx134", "aw1 rx134 ry2345 az3")
     history = one_after_another("list-append", *(f"p{number}:{text}" for number, text in enumerate(texts)))
@@ -106,7 +106,7 @@ def test_an_append_that_nobody_read_comes_after_all_that_were_read() -> None:
     assert Isolation("snapshot-isolation").judge(history).status is Status.INVALID
 
 
-def test_what_stands_after_an_own_append_was_appended_to_it() -> None:
+def test_elements_after_an_own_append_are_ordered_after_it() -> None:
     assert kinds(analyse(together("list-append", "ax1", "ax2 rx21"))) >= {"internal", "G1c"}
     assert Isolation("read-committed").judge(together("list-append", "ax1", "ax2 rx21")).status is Status.INVALID
     assert "G1c" not in kinds(analyse(together("list-append", "ax1", "ax2 rx12")))
@@ -121,11 +121,11 @@ FORCED = {
     "two versions of others in one transaction": ("rw-register", "wx1", "wx2", "rx1 rx2"),
     "what followed an update was seen with what came before it": ("rw-register", "wx1 wy2", "ry wy3", "rx1 ry3"),
 }
-"""Whatever the order of versions is that nobody read, there is a cycle with one `rw` edge at most."""
+"""Histories in which every order of the unread versions has a cycle with at most one `rw` edge."""
 
 
 @pytest.mark.parametrize("name", FORCED)
-def test_what_every_order_of_unread_versions_violates_is_found(name: str) -> None:
+def test_a_violation_common_to_all_version_orders_is_found(name: str) -> None:
     workload, *texts = FORCED[name]
     history = together(workload, *texts)
     analysis = analyse(history, workload)
@@ -137,7 +137,7 @@ def test_what_every_order_of_unread_versions_violates_is_found(name: str) -> Non
     assert Isolation("snapshot-isolation", workload).judge(history).status is Status.INVALID
 
 
-def test_what_forces_an_order_is_put_into_words() -> None:
+def test_a_forced_order_is_explained() -> None:
     anomaly = next(one for one in analyse(together(*FORCED["one half of each of two"]), "rw-register").anomalies if one.kind == "G-single")
     assert anomaly.lines == (
         "ww  T0 wrote y before T1 did: T2 saw T0, and read y as T1 left it",
@@ -149,8 +149,8 @@ def test_what_forces_an_order_is_put_into_words() -> None:
     assert missed in " ".join(line for one in told for line in one.lines)
 
 
-def test_sessions_that_see_versions_in_their_order_are_held_to_it() -> None:
-    """Nobody but two sessions shows in which order `x` and `y` changed, and two readers see one each."""
+def test_sequential_keys_use_session_order() -> None:
+    """Only two sessions reveal the order in which `x` and `y` changed, and two readers each see one change."""
     fork = together("rw-register", "wx1", "wx2", "wy1", "wy2", "rx2 ry1", "rx1 ry2")
     sessions = one_after_another("rw-register", "e:rx1", "e:rx2", "f:ry1", "f:ry2")
     history = [*fork, *(replace(one, id=10 + one.id, invoked=10 + one.invoked, completed=15 + one.invoked) for one in sessions)]
@@ -162,8 +162,8 @@ def test_sessions_that_see_versions_in_their_order_are_held_to_it() -> None:
     assert Isolation("serializable", "rw-register").judge(history).status is Status.VALID
 
 
-def test_parallel_snapshots_know_in_which_order_a_session_wrote() -> None:
-    """Each of the last two missed what the other wrote: the one to `x`, the other to `y`, which its session had written before."""
+def test_parallel_snapshot_isolation_respects_session_write_order() -> None:
+    """The last two transactions each miss the other's write, one to `x` and one to `y`."""
     history = one_after_another("rw-register", "b:wy1", "b:wy2 rx wx2", "c:wx3 ry1 wy4")
     verdict = Isolation("parallel-snapshot-isolation", "rw-register").judge(history)
     assert verdict.signature == ("Isolation(parallel-snapshot-isolation, rw-register)", "G-single-process")
@@ -171,20 +171,20 @@ def test_parallel_snapshots_know_in_which_order_a_session_wrote() -> None:
 
 
 def test_a_cycle_of_reads_and_one_step_of_a_session_is_found() -> None:
-    """wr, process, wr: causality is older than snapshots."""
+    """A cycle of wr, process and wr edges violates causality."""
     history = one_after_another("list-append", "a:rx1 ay1", "b:ry1", "b:ax1")
     assert "G1c-process" in kinds(analyse(history))
     assert Isolation("strong-session-snapshot-isolation").judge(history).status is Status.INVALID
     assert Isolation("causal-consistency").judge(history).status is Status.INVALID
 
 
-def test_who_reads_what_he_will_only_write_later_is_found() -> None:
+def test_a_future_read_is_found() -> None:
     for workload, text in (("list-append", "rx1 ax1"), ("rw-register", "rx1 wx1"), ("rw-register", "wx1 rx2 wx2")):
         assert Isolation("read-committed", workload).judge(together(workload, text)).status is Status.INVALID
 
 
 def test_a_register_that_goes_back_in_real_time_is_not_strictly_serializable() -> None:
-    """Every transaction by another process, so that nothing but time orders the two writes."""
+    """Each transaction has its own process, so only real time orders the two writes."""
     history = one_after_another("rw-register", "a:wx1", "b:wx2", "c:rx2", "d:rx1")
     verdict = Isolation("strict-serializable", "rw-register").judge(history)
     assert verdict.status is Status.INVALID
@@ -196,8 +196,8 @@ def test_a_register_that_goes_back_in_real_time_is_not_strictly_serializable() -
     assert Isolation("strict-serializable", "rw-register").judge(together).status is Status.VALID
 
 
-def test_two_writers_who_each_read_the_other_are_not_always_right() -> None:
-    """Each saw the other's write after its own, so each came later than the other; without an order of versions nobody notices."""
+def test_two_writers_that_read_each_other_can_be_invalid() -> None:
+    """Each transaction read the other's write after its own, so each must be the later one."""
     history = one_after_another("rw-register", "a:rx", "b:rx", "a:wx1", "b:wx2", "a:rx2", "b:rx1")
     for level in ("strict-serializable", "strong-session-snapshot-isolation", "causal-consistency", "read-atomic"):
         assert Isolation(level, "rw-register").judge(history).status is Status.INVALID

@@ -1,4 +1,4 @@
-"""Transactions that touch a key several times: their own appends, what they read again, and what they only write later."""
+"""Transactions that access a key several times: own appends, repeated reads and future reads."""
 
 import pytest
 from isolation_oracle import transaction
@@ -22,7 +22,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("what", BROKEN)
-def test_what_lists_show_within_a_transaction_counts(what: str) -> None:
+def test_list_reads_within_a_transaction_are_checked(what: str) -> None:
     texts, levels = BROKEN[what]
     history = one_after_another("list-append", *texts)
     for level in (*COMMITTED, "read-uncommitted"):
@@ -30,7 +30,7 @@ def test_what_lists_show_within_a_transaction_counts(what: str) -> None:
 
 
 @pytest.mark.parametrize("again", ["", "rx1 "])
-def test_who_read_each_other_s_append_is_in_a_circle_whatever_else_he_read(again: str) -> None:
+def test_reading_each_others_appends_is_always_a_cycle(again: str) -> None:
     texts = (f"ax1 {again}rx21", "ax2 rx12")
     history = [transaction(number, parts("list-append", text), (number, 10 + number)) for number, text in enumerate(texts)]
     assert Isolation("read-committed").judge(history).status is Status.INVALID
@@ -55,7 +55,7 @@ GUARANTEES = {
 
 
 @pytest.mark.parametrize("what", GUARANTEES)
-def test_sessions_know_what_their_transactions_did(what: str) -> None:
+def test_session_guarantees_cover_micro_operations(what: str) -> None:
     workload, rows, broken = GUARANTEES[what]
     history = [transaction(number, tuple(told), (10 * number, 10 * number + 5), process) for number, (process, told) in enumerate(rows)]
     for guarantee in ("read-your-writes", "monotonic-reads", "monotonic-writes", "causal"):
@@ -64,8 +64,8 @@ def test_sessions_know_what_their_transactions_did(what: str) -> None:
         assert status is Status.VALID or broken, guarantee
 
 
-def test_a_circle_of_overwrites_needs_who_committed() -> None:
-    """Whose writes were read may have aborted where dirty reads are allowed."""
+def test_g0_needs_committed_transactions() -> None:
+    """If dirty reads are allowed, a transaction whose writes were read may still have aborted."""
     first, *others = (parts("list-append", text) for text in ("ax1 ay1", "ax2 ay2", "rx12 ry21"))
     later = [transaction(1 + number, told, (1 + number, 10 + number)) for number, told in enumerate(others)]
     for end, allowed in ((None, Status.VALID), (20, Status.INVALID)):

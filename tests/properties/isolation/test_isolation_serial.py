@@ -1,4 +1,4 @@
-"""Serial orders of transactions on registers: each explains every read and goes with real time, and one is found where there is one."""
+"""The serial-order search finds an order when one exists, and its orders explain every read and respect real time."""
 
 import random
 from collections import Counter
@@ -20,7 +20,7 @@ EXAMPLES = settings(max_examples=EACH, derandomize=True, deadline=None, database
 
 
 def busy(source: random.Random, size: int, clients: int, keys: int, crashed: float) -> list[Operation]:
-    """A strictly serializable history: so many transactions in flight at any time, each takes effect at some moment."""
+    """Generate a strictly serializable history with a fixed number of concurrent transactions."""
     fresh: Counter[int] = Counter()
     state: dict[int, int] = {}
     flying: list[list[Any]] = []
@@ -55,7 +55,7 @@ def busy(source: random.Random, size: int, clients: int, keys: int, crashed: flo
 
 
 def check(history: list[Operation], order: list[int]) -> None:
-    """Run the transactions one after another, and look at the clock."""
+    """Replay the transactions serially and check the order against real time."""
     assert len(set(order)) == len(order)
     assert {number for number, one in enumerate(history) if one.ok} <= {*order}
     state: dict[Any, Any] = {}
@@ -102,7 +102,7 @@ def test_an_order_is_found_if_and_only_if_there_is_one(kind: str) -> None:
     assert tally[True] > 50, tally
 
 
-def test_what_leads_back_to_its_caller_must_come_earlier() -> None:
+def test_a_cyclic_prerequisite_is_placed_earlier() -> None:
     """T3 read what T0 wrote to y after what T1 wrote to x, so T0, though it ends last, comes before T1, which ends first."""
     history = [
         transaction(0, (("w", "x", 1), ("w", "y", 1)), (0, 9)),
@@ -121,7 +121,7 @@ def test_a_history_with_an_order_is_valid_at_every_level() -> None:
     assert Isolation("causal-consistency", "rw-register").judge(history).status is Status.VALID
 
 
-def test_processes_that_do_two_things_at_once_are_not_put_in_order() -> None:
+def test_a_process_with_overlapping_transactions_gets_no_order() -> None:
     history = [transaction(0, (("w", "x", 1),), (0, 9), "p"), transaction(1, (("w", "x", 2),), (1, 8), "p")]
     assert serial_order(Registers(history)) is None
     crashed = [transaction(0, (("w", "x", 1),), (0, None), "p"), transaction(1, (("r", "x", 1),), (1, 8), "p")]

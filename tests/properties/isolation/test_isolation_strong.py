@@ -1,4 +1,4 @@
-"""Serializability and snapshot isolation of registers: violations that no cycle of what is known shows, told by few transactions."""
+"""Serializability and snapshot isolation of registers: violations that known edges do not show, and their small proofs."""
 
 import random
 from collections import Counter
@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 from isolation_oracle import LEVELS, random_reads, transaction
-from sights_oracle import holds
+from visibility_oracle import holds
 
 from killpoint.properties.history import Operation
 from killpoint.properties.isolation import Isolation, analyse
 from killpoint.properties.isolation import commit_order as schedules
 from killpoint.properties.isolation.rw_register import Registers
-from killpoint.properties.isolation.strong import SERIAL, SIGHTS, SNAPSHOTS, strong_anomalies
+from killpoint.properties.isolation.strong import PARTIAL_ORDERS, SERIAL, SNAPSHOTS, strong_anomalies
 from killpoint.properties.isolation.weak import Commits
 from killpoint.properties.verdict import Status
 
@@ -27,7 +27,7 @@ TWO_WRITERS = together(
     (("r", "y", 1), ("w", "x", 3)),
     (("r", "y", 2), ("w", "x", 4)),
 )
-"""Who read `x` came before who wrote it, and who wrote it read `y`: each version of `y` was the last one."""
+"""The readers of `x` precede its writers, and those writers read `y`, so each version of `y` would have to be the last."""
 
 TWO_PAIRS = together(
     (("r", "b", None), ("w", "a", 1)),
@@ -35,10 +35,10 @@ TWO_PAIRS = together(
     (("r", "a", None), ("w", "b", 2)),
     (("r", "b", None), ("w", "a", 2)),
 )
-"""All four have the same snapshot, and of those who wrote the same key one must have come later."""
+"""All four transactions read the same snapshot, but of two writers of a key one must come later."""
 
 
-def test_what_follows_from_what_was_read_is_told_before_the_circle() -> None:
+def test_a_proof_lists_its_premises_before_the_cycle() -> None:
     verdict = Isolation("serializable", "rw-register").judge(TWO_WRITERS)
     assert verdict.signature == ("Isolation(serializable, rw-register)", "G2-item")
     assert verdict.evidence is not None
@@ -52,7 +52,7 @@ def test_what_follows_from_what_was_read_is_told_before_the_circle() -> None:
     assert Isolation("strong-snapshot-isolation", "rw-register").judge(TWO_WRITERS).status is Status.VALID
 
 
-def test_where_nothing_follows_both_orders_are_supposed() -> None:
+def test_a_proof_splits_into_cases_when_nothing_is_forced() -> None:
     verdict = Isolation("snapshot-isolation", "rw-register").judge(TWO_PAIRS)
     assert verdict.evidence is not None
     assert verdict.evidence.kind == "G-nonadjacent"
@@ -63,7 +63,7 @@ def test_where_nothing_follows_both_orders_are_supposed() -> None:
 
 
 def only(history: list[Operation], chosen: tuple[int, ...]) -> list[Operation]:
-    """Some transactions, all of which committed, without what they read from others than these."""
+    """Return a subhistory of committed transactions, without their reads from other transactions."""
     some: Any = [one for one in history if one.id in chosen]
     told = {one.id: one.result or tuple(part for part in one.argument if part[0] == "w") for one in some}
     there = {part for parts in told.values() for part in parts if part[0] == "w"}
@@ -74,8 +74,8 @@ def only(history: list[Operation], chosen: tuple[int, ...]) -> list[Operation]:
     return [transaction(one.id, left[one.id], (one.invoked, one.completed or 1 << 20), one.process) for one in some]
 
 
-def test_the_transactions_that_are_told_have_no_order_among_themselves() -> None:
-    levels = {promise.kind: promise.level for promise in (*SERIAL, *SNAPSHOTS, *SIGHTS)}
+def test_the_reported_transactions_have_no_valid_order() -> None:
+    levels = {promise.kind: promise.level for promise in (*SERIAL, *SNAPSHOTS, *PARTIAL_ORDERS)}
     tally: Counter[str] = Counter()
     for seed in range(400):
         history = random_reads(random.Random(seed))
@@ -89,7 +89,7 @@ def test_the_transactions_that_are_told_have_no_order_among_themselves() -> None
 
 
 def replicated(source: random.Random, size: int) -> list[Operation]:
-    """Five clients; who writes does it in a serial order, and who only reads sees an older state."""
+    """Generate five clients whose writers run serially and whose read-only transactions see an older state."""
     past: list[dict[str, int]] = [{}]
     done = []
     for number in range(size):
@@ -123,8 +123,8 @@ def _elsewhere(told: Any) -> Any:
 def test_a_search_that_gives_up_says_which_level_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     history = replicated(random.Random(2), 300)
     assert Isolation("serializable", "rw-register").judge(history).status is Status.VALID
-    monkeypatch.setattr(schedules, "LEAST", 1)
-    monkeypatch.setattr(schedules, "PATIENCE", 0)
+    monkeypatch.setattr(schedules, "MIN_BUDGET", 1)
+    monkeypatch.setattr(schedules, "EVENTS_PER_TRANSACTION", 0)
     verdict = Isolation("serializable", "rw-register").judge(history)
     assert verdict.status is Status.UNKNOWN
     assert verdict.reason.startswith("nothing that it forbids was found, but the search")

@@ -1,4 +1,4 @@
-"""Transactions of which only the ends were recorded: what does not depend on real time is found all the same."""
+"""Histories with completions only: anomalies that do not depend on real time are still found."""
 
 import io
 import random
@@ -22,7 +22,7 @@ REAL_TIME = {"strict-serializable", "strong-snapshot-isolation", "strong-read-co
 
 
 def ends(operations: list[Operation]) -> bytes:
-    """The records that end them; those of unknown outcome do so last."""
+    """Return the completion records, with unknown outcomes last."""
     latest = max(one.invoked for one in operations) + 1000
     rows = [
         f"{{:process {one.process} :type :{one.outcome.value} :f :txn :value {edn_text(one.result if one.ok else one.argument)}}}"
@@ -31,7 +31,7 @@ def ends(operations: list[Operation]) -> bytes:
     return "\n".join(rows).encode()
 
 
-def test_the_example_of_elle_is_read_as_it_stands(tmp_path) -> None:
+def test_elles_example_is_read_unchanged(tmp_path) -> None:
     for text in (OF_ELLE, OF_ELLE.replace(":process 0, ", "").replace(":process 1, ", "").replace(":process 2, ", "")):
         (tmp_path / "h.edn").write_text(text)
         verdict = check(tmp_path / "h.edn", "list-append", isolation="serializable")

@@ -1,4 +1,4 @@
-"""Levels without one order for all transactions: transactions against every order of versions, and what is told of a violation."""
+"""The levels without a total order, checked against every version order, and their explanations."""
 
 import random
 from collections import Counter
@@ -9,7 +9,7 @@ from effort import effort
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from isolation_oracle import DATABASES, random_history, random_lists, random_reads, transaction
-from sights_oracle import LEVELS, holds
+from visibility_oracle import LEVELS, holds
 
 from killpoint.properties.history import Operation
 from killpoint.properties.isolation import Isolation, analyse
@@ -21,7 +21,7 @@ HISTORIES = effort(1_500, 40_000)
 
 @pytest.mark.parametrize("workload", ["rw-register", "list-append"])
 def test_transactions_agree_with_every_order_of_versions(workload: str) -> None:
-    """But for cursor stability of lists: what one says that shows a transaction's own appends elsewhere is a matter of taste."""
+    """Cursor stability of lists is excluded, because it is undefined for reads that show own appends out of place."""
     judged = LEVELS if workload == "rw-register" else LEVELS[:2]
     tally: Counter[str] = Counter()
 
@@ -101,10 +101,10 @@ BOTH_WAYS = (
     (("w", "c", 4), ("w", "a", 4)),
     (("w", "b", 5), ("r", "a", 3), ("r", "c", 4)),
 )
-"""Of the first two, which both wrote `b`, neither can have been first."""
+"""The first two transactions both wrote `b`, and neither order is possible."""
 
 
-def test_where_nothing_follows_both_orders_of_two_writers_are_supposed() -> None:
+def test_a_proof_tries_both_orders_of_two_writers() -> None:
     history = [transaction(number, told, (number, 100 + number)) for number, told in enumerate(BOTH_WAYS)]
     verdict = Isolation("consistent-view", "rw-register").judge(history)
     assert verdict.signature == ("Isolation(consistent-view, rw-register)", "G-single")
@@ -115,8 +115,8 @@ def test_where_nothing_follows_both_orders_of_two_writers_are_supposed() -> None
     assert told.count(" would come before itself.") == 2
 
 
-def test_an_update_is_lost_though_nobody_else_changed_that_version() -> None:
-    """T2 changed what T0 had written, after T1 had seen that and written something else, which T2 had seen too."""
+def test_a_lost_update_needs_no_second_update_of_the_same_version() -> None:
+    """T2 overwrote T0's write after T1 had read it and written another key, which T2 also read."""
     told: Any = [(("w", "x", 1),), (("r", "x", 1), ("w", "y", 1)), (("r", "y", 1), ("w", "x", 3), ("w", "z", 3))]
     told += [(("r", "x", 1), ("r", "z", 3), ("w", "x", 4))]
     history = [transaction(number, parts, (number, 100 + number)) for number, parts in enumerate(told)]
@@ -124,7 +124,7 @@ def test_an_update_is_lost_though_nobody_else_changed_that_version() -> None:
     assert Isolation("read-committed", "rw-register").judge(history).status is Status.VALID
 
 
-def test_what_takes_too_long_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_search_over_its_limit_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     history = replicated(1_000)
-    monkeypatch.setattr(sights, "MOST", 10)
+    monkeypatch.setattr(sights, "MAX_TRANSACTIONS", 10)
     assert Isolation("parallel-snapshot-isolation", "rw-register").judge(history).status is Status.UNKNOWN

@@ -53,7 +53,7 @@ def test_weak_levels_agree_with_every_commit_order(workload: str, crashes: bool)
         assert min(tally[f"{level} True"], tally[f"{level} False"]) > HISTORIES // 80, tally
 
 
-def test_transactions_on_cycles_decide_what_the_whole_history_does() -> None:
+def test_the_subhistory_on_cycles_has_the_same_verdict() -> None:
     tally: Counter[str] = Counter()
     for seed in range(HISTORIES // 2):
         source = random.Random(seed)
@@ -69,7 +69,7 @@ def test_transactions_on_cycles_decide_what_the_whole_history_does() -> None:
 
 
 def sessions(workload: str, *texts: str) -> list[Operation]:
-    """Transactions that do not overlap, each after its process and a colon."""
+    """Build sequential transactions, each written as `process:micro-operations`."""
     found = []
     for number, text in enumerate(texts):
         process, _, rest = text.partition(":")
@@ -87,7 +87,7 @@ PLANTED = {
 
 
 @pytest.mark.parametrize("kind", PLANTED)
-def test_every_weak_anomaly_is_found_and_told(kind: str) -> None:
+def test_every_weak_anomaly_is_found_and_explained(kind: str) -> None:
     history = sessions("rw-register", *PLANTED[kind])
     place = [*PLANTED].index(kind)
     for number, level in enumerate(LEVELS):
@@ -99,7 +99,7 @@ def test_every_weak_anomaly_is_found_and_told(kind: str) -> None:
             assert all(f"T{number}" in "\n".join(verdict.evidence.lines) for number in verdict.evidence.operations)
 
 
-def test_what_is_said_of_a_read_that_goes_back_in_causality() -> None:
+def test_the_explanation_of_a_causality_violation() -> None:
     verdict = Isolation("causal-consistency", "rw-register").judge(sessions("rw-register", *PLANTED["causality-violation"]))
     assert verdict.evidence is not None
     assert verdict.evidence.lines == (
@@ -117,7 +117,7 @@ def test_what_is_said_of_a_read_that_goes_back_in_causality() -> None:
     )
 
 
-def test_what_was_there_in_the_beginning_is_older_than_all() -> None:
+def test_the_initial_value_precedes_all_writes() -> None:
     history = sessions("rw-register", "a:wx1", "a:wy1", "b:ry1 wz1", "c:rz1", "c:rx")
     verdict = Isolation("causal-consistency", "rw-register").judge(history)
     assert verdict.evidence is not None
@@ -126,8 +126,8 @@ def test_what_was_there_in_the_beginning_is_older_than_all() -> None:
     assert Isolation("read-atomic", "rw-register").judge(history).status is Status.VALID
 
 
-def test_a_read_that_has_not_changed_may_be_what_is_wrong() -> None:
-    """x twice as it was, and between the two y, from somebody who wrote x as well."""
+def test_an_unchanged_repeated_read_can_be_a_violation() -> None:
+    """The transaction reads the old x twice.  In between, it reads y from a transaction that also wrote x."""
     history = [
         transaction(0, parts("rw-register", "rx ry1 rx"), (0, 9), "a"),
         transaction(1, parts("rw-register", "wx1 wy1"), (1, 8), "b"),
@@ -139,8 +139,8 @@ def test_a_read_that_has_not_changed_may_be_what_is_wrong() -> None:
     assert Isolation("monotonic-atomic-view", "rw-register").judge(early).status is Status.VALID
 
 
-def test_levels_without_sessions_do_not_know_them() -> None:
-    """A session that reads the past is serializable, in an order that is not its own."""
+def test_levels_without_sessions_ignore_session_order() -> None:
+    """A session with stale reads is serializable, though not in session order."""
     history = sessions("list-append", "a:ax1", "a:rx")
     standing = analyse(history).standing
     assert "serializable" in standing
@@ -149,7 +149,7 @@ def test_levels_without_sessions_do_not_know_them() -> None:
 
 
 def test_a_long_fork_is_causal_and_no_snapshot() -> None:
-    """Two writers, and two readers who see them in opposite orders: parallel snapshot isolation allows what snapshot isolation forbids."""
+    """Two readers see two writes in opposite orders, which parallel snapshot isolation allows and snapshot isolation forbids."""
     history = sessions("list-append", "a:ax1", "b:ay1", "c:rx1 ry", "d:rx ry1")
     for level, status in (("parallel-snapshot-isolation", Status.VALID), ("snapshot-isolation", Status.INVALID)):
         assert Isolation(level).judge(history).status is status
@@ -169,8 +169,8 @@ def test_the_anomalies_imply_each_other_upwards() -> None:
 
 
 @pytest.mark.parametrize("seen", ["1", "12"])
-def test_who_reads_a_list_has_seen_everybody_who_appended_to_it(seen: str) -> None:
-    """Whether the append by a transaction, the other half of which is missed, is the last of what was read or stands before it."""
+def test_a_list_read_sees_every_appender(seen: str) -> None:
+    """The partly seen transaction's append may be the last element read or an earlier one."""
     history = sessions("list-append", "a:ax1 ay1", "b:ax2", f"c:rx{seen} ry")
     verdict = Isolation("monotonic-atomic-view").judge(history)
     assert verdict.evidence is not None
@@ -180,7 +180,7 @@ def test_who_reads_a_list_has_seen_everybody_who_appended_to_it(seen: str) -> No
 
 
 def test_a_session_ends_where_an_outcome_is_unknown() -> None:
-    """The client goes on under another name, and is another session: what it misses of its past is not held against anybody."""
+    """The client continues as a new process, so it may miss its earlier writes."""
     crashed = transaction(0, (("w", "x", 1),), (0, None), "a")
     seen = transaction(1, (("r", "x", 1),), (2, 3), "b")
     again = transaction(2, (("r", "x", None),), (4, 5), "a/2")
@@ -202,7 +202,7 @@ def test_many_transactions_of_many_sessions_take_no_longer_than_their_product() 
             else:
                 told.append(("r", key, state.get(key)))
         history.append(transaction(number, tuple(told), (2 * number, 2 * number + 1), f"c{source.randrange(50)}"))
-    # One that misses what another session wrote before: causal, but not in any serial order that goes with real time.
+    # This transaction misses another session's earlier write, which is causal but not strictly serializable.
     history.append(transaction(5_000, (("w", 40, 1),), (10_000, 10_001), "c50"))
     history.append(transaction(5_001, (("r", 40, None),), (10_002, 10_003), "c51"))
     assert not analyse(history, "rw-register").serial

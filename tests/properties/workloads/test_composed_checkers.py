@@ -1,4 +1,4 @@
-"""Several checkers as one, how calls ended, and the errors that nobody expected."""
+"""The `Compose`, `Stats` and `UnhandledErrors` checkers."""
 
 import pytest
 from tales import FAIL, INFO, Tale, invalid, valid
@@ -46,7 +46,7 @@ def test_each_has_its_own_verdict() -> None:
     assert verdict.evidence.operations == (0,)
 
 
-def test_a_composition_says_so_while_it_runs() -> None:
+def test_a_composition_reports_violations_during_the_run() -> None:
     tale = Tale()
     for number in range(40):
         tale.did("c3", "generate", None, number).did("c1", "read", None, ((0, number),))
@@ -57,7 +57,7 @@ def test_a_composition_says_so_while_it_runs() -> None:
     assert verdict_of(Compose(NoCrash(), UniqueIds()), Tale().did("c1", "generate", None, 1).events).status is Status.VALID
 
 
-def test_a_composition_is_of_properties_that_can_judge() -> None:
+def test_compose_rejects_unsuitable_arguments() -> None:
     with pytest.raises(SpecificationError, match="and this is none: Bank, a class"):
         Compose(Bank)  # type: ignore[arg-type]
     with pytest.raises(SpecificationError, match="NoCrash looks at the events of a run"):

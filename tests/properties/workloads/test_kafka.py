@@ -1,4 +1,4 @@
-"""Each anomaly of a partitioned log is found where it was planted, and what rebalancing or a crashed poll explains is none."""
+"""Each planted Kafka anomaly is found, and the effects of rebalancing or crashed polls are allowed."""
 
 import pytest
 from tales import FAIL, INFO, Tale, invalid, unknown, valid
@@ -20,7 +20,7 @@ def polls(tale: Tale, *messages: tuple[int | None, Value], key: Value = "k", pro
 
 
 def micro(*parts: tuple[Value, ...]) -> tuple[Value, Value]:
-    """A transaction's argument and result, out of its result."""
+    """Return a transaction's argument and result, given its result."""
     asked = tuple(("poll",) if part[0] == "poll" else ("send", part[1], part[2][1]) for part in parts)  # type: ignore[index]
     return asked, parts
 
@@ -54,7 +54,7 @@ def test_the_key_in_the_answer_to_a_send_is_no_offset(told: Value) -> None:
         invalid(LOG, polls(Tale().did("p1", "send", (7, 5), told), (3, 5), key=7), "duplicate", "is at offsets 0, 3")
 
 
-def test_integer_keys_are_the_texts_that_json_makes_of_them() -> None:
+def test_integer_keys_match_their_json_strings() -> None:
     tale = polls(sent((0, "a"), (1, "b"), key=1), (0, "a"), (1, "b"), key="1")
     assert valid(LOG, tale).reason == "1 poll in the order of 1 log"
     own = Tale().did("p1", "txn", *micro(("send", 1, (0, "a")), ("poll", (("1", ((0, "a"),)),))))
@@ -78,7 +78,7 @@ def test_one_value_at_two_offsets() -> None:
     valid(LOG, polls(sent((0, "a"), (1, "b"), (2, "a")), (0, "a"), (1, "b"), (2, "a")))
 
 
-def test_an_acknowledged_message_that_nobody_ever_polls_is_lost() -> None:
+def test_an_acknowledged_but_unpolled_message_is_lost() -> None:
     tale = polls(polls(sent(*THREE), THREE[0]), THREE[2], process="c4")
     evidence = invalid(LOG, tale, "lost-write", "polled by nobody, though 'c' in 'k' at offset 5 was")
     assert evidence.operations == (1, 4), "who sent it, and who polled what came after it"
@@ -93,7 +93,7 @@ def test_a_poll_that_skips_a_message() -> None:
     assert evidence.operations == (4, 5)
 
 
-def test_what_polls_showed_counts_however_they_ended() -> None:
+def test_poll_results_count_whatever_the_outcome() -> None:
     def failed() -> Tale:
         shown = micro(("poll", (("k", ((1, "b"), (5, "c"))),)))
         return polls(polls(sent(*THREE), *THREE, process="c2"), THREE[0]).did("c1", "txn", *shown, FAIL)
@@ -105,19 +105,19 @@ def test_what_polls_showed_counts_however_they_ended() -> None:
     invalid(LOG, sent((1, "a")).did("c1", "txn", *micro(("poll", (("k", ((11, "a"),)),))), FAIL), "duplicate", "is at offsets 1, 11")
 
 
-def test_whoever_may_have_polled_a_message_excuses_it_whatever_else_came_back() -> None:
+def test_an_unknown_poll_with_partial_results_still_explains_a_missing_message() -> None:
     tale = sent((0, "a"), (1, "b")).did("c1", "txn", *micro(("poll", (("k", ((0, "a"),)),))), INFO)
     unknown(LOG, polls(tale, (1, "b"), process="c2"), "may have polled it")
 
 
 @pytest.mark.parametrize("told", ["timeout", (("send", "k", "timeout"),), (("poll", "aborted"),), 5])
-def test_what_came_back_of_what_did_not_end_well_may_be_anything(told: Value) -> None:
+def test_unsuccessful_operations_may_have_any_result(told: Value) -> None:
     asked = (("poll",),) if isinstance(told, tuple) and told[0] == ("poll", "aborted") else (("send", "k", "z"),)
     for outcome in (INFO, FAIL):
         valid(LOG, polls(sent((0, "a")).did("p2", "txn", asked, told, outcome), (0, "a")))
 
 
-def test_a_send_of_unknown_outcome_that_was_seen_is_held_to_the_offsets_that_it_was_told() -> None:
+def test_a_polled_send_of_unknown_outcome_must_match_its_offsets() -> None:
     told = micro(("send", "k", (0, "a")), ("send", "l", (None, "b")))
     tale = Tale().did("p1", "txn", *told, INFO).did("p2", "send", ("k", "c"), (0, "c"))
     unknown(LOG, tale, "nothing was ever polled")
@@ -155,13 +155,13 @@ def test_a_message_of_a_failed_send_is_an_aborted_read() -> None:
     invalid(LOG, polls(tale, (1, "x")), "aborted-read", told)
 
 
-def test_what_a_failed_send_left_may_be_skipped() -> None:
+def test_the_message_of_a_failed_send_may_be_skipped() -> None:
     tale = sent((0, "a"), (2, "b")).did("p1", "send", ("k", "x"), None, FAIL)
     polls(polls(tale, (0, "a"), (1, "x"), (2, "b")), (0, "a"), (2, "b"), process="c2")
     assert {line.split(",")[0] for line in invalid(LOG, tale, "aborted-read").lines if line.startswith("also")} == set()
 
 
-def test_a_message_that_nobody_sent() -> None:
+def test_a_message_that_was_never_sent() -> None:
     invalid(LOG, polls(sent((0, "a")), (0, "a"), (1, "x")), "unexpected", "which nobody had sent by then")
     invalid(LOG, polls(Tale(), (0, "a")).did("p1", "send", ("k", "a"), 0), "unexpected", "by then")
 
@@ -181,7 +181,7 @@ def test_an_unknown_send_may_be_polled_and_need_not() -> None:
     invalid(LOG, polls(seen, (0, "a"), (2, "b"), process="c2"), "int-poll-skip", "and not 'x' in 'k' at offset 1")
 
 
-def test_an_unknown_poll_excuses_what_seems_lost() -> None:
+def test_an_unknown_poll_may_explain_a_missing_message() -> None:
     tale = polls(sent(*THREE), THREE[0]).did("c2", "poll", None, None, INFO)
     unknown(LOG, polls(tale, THREE[2], process="c3"), "though 'c' in 'k' at offset 5 was, and c2's poll (operation 4, outcome unknown")
     invalid(KafkaLog(final_polls=True), tale, "lost-write")
@@ -192,7 +192,7 @@ def test_an_unknown_poll_excuses_what_seems_lost() -> None:
     assert any(line.startswith("also int-poll-skip") for line in evidence.lines)
 
 
-def test_a_subscriber_may_be_given_other_places_and_an_assignment_may_begin_anew() -> None:
+def test_a_subscriber_may_be_rebalanced_and_an_assignment_may_rewind() -> None:
     subscribed = polls(sent(*THREE), *THREE, process="c2").did("c1", "subscribe", ("k",))
     valid(LOG, polls(polls(subscribed, THREE[0]), THREE[2]))
     valid(LOG, polls(subscribed, THREE[0]))
@@ -220,7 +220,7 @@ def test_only_a_subscriber_may_skip_messages_from_one_poll_to_the_next(move: str
 
 
 def traders(sends: dict[str, tuple[str, int, Value]], polled: dict[str, tuple[str, int, Value]], order: str) -> Tale:
-    """Transactions that each send one message and may poll another; `order` is who begins (lower case) and who ends (upper case)."""
+    """Build transactions that each send one message and may poll another.  In `order`, lower case invokes and upper case completes."""
     tale = Tale()
     for letter in order:
         process = letter.lower()
@@ -246,14 +246,14 @@ def test_transactions_that_polled_what_the_other_had_not_committed() -> None:
     assert evidence.operations == (0, 1)
 
 
-def test_a_circle_of_transactions_in_real_time() -> None:
-    # a had ended before b began, of whom c polled before a polled c.
+def test_a_cycle_with_a_real_time_edge() -> None:
+    # a completed before b began, c polled b's message, and a polled c's.
     sends: dict[str, tuple[str, int, Value]] = {"a": ("k", 0, "x"), "b": ("l", 0, "y"), "c": ("m", 0, "z")}
     polled: dict[str, tuple[str, int, Value]] = {"a": ("m", 0, "z"), "c": ("l", 0, "y")}
     invalid(LOG, traders(sends, polled, "caAbBC"), "G1c-realtime", "would each have to come before the next, in a circle")
 
 
-def test_a_circle_of_transactions_and_the_order_of_a_process() -> None:
+def test_a_cycle_with_a_process_edge() -> None:
     tale = Tale().begin("c", "txn", (("send", "m", "z"), ("poll",)))
     tale.did("a", "poll", None, (("m", ((0, "z"),)),)).did("a", "send", ("l", "y"), 0)
     tale.end("c", (("send", "m", (0, "z")), ("poll", (("l", ((0, "y"),)),))))
@@ -272,7 +272,7 @@ def test_sends_interleave_unless_they_are_to_be_isolated() -> None:
     invalid(ISOLATED, both(0, 1, 1, 0), "G0", "T0 sent 1 to k before T1 sent 3; T1 sent 4 to l before T0 sent 2")
 
 
-def test_isolated_sends_go_with_processes_and_real_time() -> None:
+def test_isolated_sends_respect_process_order_and_real_time() -> None:
     late = polls(Tale().did("a", "send", ("k", 1), 5).did("b", "send", ("k", 2), 3), (None, 1))
     valid(KafkaLog(final_polls=False), late)
     invalid(ISOLATED, late, "G0-realtime", "T1 sent 2 to k before T0 sent 1; T0 ended (0.200 s) before T1 began")

@@ -1,4 +1,4 @@
-"""Leases: two holders at once, tokens that do not rise, old tokens that are not refused; and what clocks and unknown outcomes excuse."""
+"""Leases: overlapping holders, non-increasing tokens, accepted stale tokens, clock skew and unknown outcomes."""
 
 import pytest
 from tales import FAIL, INFO, OK, Tale, invalid, unknown, valid
@@ -26,7 +26,7 @@ def test_two_holders_at_once() -> None:
     told = "gave the lease to c2, while c1 has it from c1's acquire (operation 0, ok at 0.300 s) at least until 1.100 s"
     evidence = invalid(SHORT, tale, "overlapping-leases", told)
     assert evidence.operations == (0, 1)
-    # A careful holder starts its watch when it asks, not when it is told.
+    # A careful holder counts the duration from its request, not from the reply.
     valid(SHORT, granted("c2", 0.5, 1.15, tale=granted("c1", 0.1, 0.3)))
     expires = granted("c2", 0.5, 0.7, (("expires", 2.0), ("token", 2)), tale=granted("c1", 0.1, 0.3, (1, 0.9)))
     invalid(Lease(), expires, "overlapping-leases", "until 0.900 s")
@@ -39,7 +39,7 @@ def test_clocks_may_differ_by_the_bound() -> None:
     valid(Lease(duration=1.0, bound=0.3), tale)
 
 
-def test_leases_of_their_own_and_of_the_same_holder() -> None:
+def test_distinct_leases_and_repeated_holders_do_not_conflict() -> None:
     apart = granted("c2", 0.5, 0.7, None, (("lease", "b"),), granted("c1", 0.1, 0.3, None, (("lease", "a"),)))
     valid(SHORT, apart)
     valid(SHORT, granted("c2", 0.5, 0.7, None, "ann", granted("c1", 0.1, 0.3, None, "ann")))
@@ -72,7 +72,7 @@ def test_a_lease_that_was_made_shorter_is_held_until_then() -> None:
 
 
 @pytest.mark.parametrize("function", ["renew", "read"])
-def test_a_client_has_its_lease_under_its_next_name_too(function: str) -> None:
+def test_a_client_keeps_its_lease_under_a_new_process_name(function: str) -> None:
     asked = granted("c1", 0.1, 0.3).begin("c1", function, at=0.4).end("c1", None, INFO, at=0.5)
     asked.begin("c1", "release", at=0.6).end("c1", at=0.7)
     tale = granted("c2", 0.8, 0.9, tale=asked)
@@ -82,7 +82,7 @@ def test_a_client_has_its_lease_under_its_next_name_too(function: str) -> None:
     assert monitor.finish().status is Status.VALID
 
 
-def test_what_leases_do_not_say_is_not_guessed() -> None:
+def test_missing_lease_details_are_not_guessed() -> None:
     unknown(Lease(), granted("c1", 0.1, 0.3), "none of 1 grant says how long (duration says that of all), and none has a token")
     unknown(Lease(), granted("c1", 0.1, 0.3, 5), "tokens rise and old ones are refused, but none of 1 grant says how long")
     unknown(SHORT, granted("c2", 0.0, 0.0, tale=granted("c1", 0.0, 0.0)), "as the history has no times")
@@ -115,7 +115,7 @@ def test_an_old_token_that_is_not_refused() -> None:
     valid(SHORT, Tale().did("c2", "write", 6, None, INFO).did("c1", "write", 5))
 
 
-def test_a_strict_resource_knows_what_was_given_out() -> None:
+def test_strict_rejects_writes_after_a_newer_grant() -> None:
     tale = granted("c2", 2, 2.1, 6, None, granted("c1", 0.1, 0.3, 5)).did("c1", "write", (5, "old"))
     valid(SHORT, tale)
     invalid(Lease(duration=1.0, strict=True), tale, "stale-token", "after c2's acquire (operation 1, ok at 2.100 s) with 6")

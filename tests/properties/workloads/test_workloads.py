@@ -1,4 +1,4 @@
-"""Every checker of a workload finds every kind of violation that was planted for it, and lets pass what unknown outcomes explain."""
+"""Each workload checker finds every planted violation, and allows the effects of unknown outcomes."""
 
 from fractions import Fraction
 from itertools import combinations
@@ -29,7 +29,7 @@ EVERYTHING = [TotalQueue(), SetFinal(), SetFull(), UniqueIds(), CounterBounds(),
 
 
 @pytest.mark.parametrize("prop", EVERYTHING, ids=lambda prop: prop.name)
-def test_nothing_to_judge_is_said_aloud(prop: Workload) -> None:
+def test_an_empty_history_is_reported_as_empty(prop: Workload) -> None:
     assert valid(prop, Tale().did("c1", "sleep")).reason == "there are no operations to judge"
 
 
@@ -103,7 +103,7 @@ def test_balances_that_no_account_may_have() -> None:
     invalid(Bank(total=10), twice, "repeated-account", "shows more than one balance of 0")
 
 
-def test_a_bank_says_what_it_cannot_understand() -> None:
+def test_the_bank_rejects_malformed_operations() -> None:
     words = r"operation 0 of process c1, .*: the argument of a transfer is from, to and a whole amount"
     with pytest.raises(SpecificationError, match=words):
         Bank().judge(Tale().did("c1", "transfer", 5).did("c1", "read", None, ((0, 1),)).operations)
@@ -179,7 +179,7 @@ def test_values_that_go_backwards_in_time() -> None:
     long = "10000000000000000000000"
     valid(Monotonic(), Tale().did("c1", "read", None, (row(2, f"{long}.2"), row(1, f"{long}.1"), row(0, 5))))
     invalid(Monotonic(), Tale().did("c1", "read", None, (row(1, f"{long}.2"), row(2, f"{long}.1"))), "nonmonotonic")
-    # EDN's decimals that no float is, `1.1M`, are read as ratios.
+    # An EDN decimal that no float represents, such as `1.1M`, is read as a fraction.
     valid(Monotonic(), Tale().did("c1", "read", None, (row(1, Fraction(f"{long}.1")), row(2, f"{long}.2"), row(0, 5))))
     invalid(Monotonic(), Tale().did("c1", "read", None, (row(1, Fraction(f"{long}.2")), row(2, Fraction(f"{long}.1")))), "nonmonotonic")
     tale = Tale().did("c1", "read", None, (row(1, 10), row(3, 20), row(2, 30)))
@@ -196,7 +196,7 @@ def test_rows_are_compared_within_their_group_only() -> None:
     invalid(Monotonic(by="proc"), tale.did("c1", "read", None, (row(2, 10, proc=1), row(1, 20, proc=1))), "nonmonotonic")
 
 
-def test_rows_that_are_lost_or_twice_or_should_not_be() -> None:
+def test_lost_duplicate_and_aborted_rows() -> None:
     tale = Tale().did("c1", "add", None, row(1, 10)).did("c1", "add", None, row(2, 20))
     valid(Monotonic(), tale.did("c2", "read", None, (row(1, 10), row(2, 20))))
     story = "1 was added by c1's add (operation 0, ok at 0.200 s), seen by 1 read"
@@ -211,7 +211,7 @@ def test_rows_that_are_lost_or_twice_or_should_not_be() -> None:
 
 
 @pytest.mark.parametrize("echoes", [True, False])
-def test_rows_that_are_values_alone_are_lost_or_aborted_too(echoes: bool) -> None:
+def test_bare_values_can_be_lost_or_aborted(echoes: bool) -> None:
     tale = Tale().did("c1", "add", 1, 1 if echoes else None).did("c1", "add", 2, 2 if echoes else None)
     assert "the last with all 2 acknowledged rows" in valid(Monotonic(), tale.did("c2", "read", None, (1, 2))).reason
     invalid(Monotonic(), tale.did("c2", "read", None, (1,)), "lost", "2 was added by c1's add (operation 1")
@@ -227,7 +227,7 @@ def test_a_number_that_need_not_be_a_row_is_not_taken_for_one() -> None:
     valid(Monotonic(), Tale().did("c1", "add", row(5, 10), 10).did("c2", "read", None, (row(5, 10),)))
 
 
-def test_whoever_may_have_added_a_row_excuses_a_failed_add() -> None:
+def test_another_add_may_explain_the_row_of_a_failed_add() -> None:
     for result, outcome in ((1, OK), (None, INFO)):
         tale = Tale().did("c1", "add", 1, None, FAIL).did("c1", "add", None, result, outcome)
         valid(Monotonic(), tale.did("c2", "read", None, (1,)))
@@ -249,13 +249,13 @@ def test_writes_that_overlap_are_seen_in_any_order() -> None:
     valid(CausalReverse(), Tale().did("c1", "write", 1, None, FAIL).did("c2", "write", 2).did("c3", "read", None, (2,)))
 
 
-def test_what_cannot_be_read_and_who_never_read() -> None:
+def test_impossible_reads_and_histories_without_reads() -> None:
     unknown(CausalReverse(), Tale().did("c1", "write", 1), "nothing was ever read")
     invalid(CausalReverse(), Tale().did("c1", "write", 1, None, FAIL).did("c1", "read", None, (1,)), "aborted-read", "did not write")
     invalid(CausalReverse(), Tale().did("c1", "read", None, (1,)).did("c1", "write", 1), "unexpected", "nobody had written by then")
 
 
-def test_keys_are_judged_on_their_own() -> None:
+def test_keys_are_checked_separately() -> None:
     tale = Tale().did("c1", "write", ("x", 1)).did("c2", "write", ("y", 2))
     valid(CausalReverse(), tale.did("c3", "read", ("y", None), ("y", (2,))))
     tale.did("c1", "write", ("y", 3))
@@ -275,10 +275,10 @@ def test_a_read_that_asks_for_a_key_shows_what_is_in_it() -> None:
             CausalReverse().judge(tale.operations)
 
 
-# -- what is told ---------------------------------------------------------------------------------------
+# -- reporting ------------------------------------------------------------------------------------------
 
 
-def test_many_violations_are_counted_and_a_few_told() -> None:
+def test_all_violations_are_counted_and_a_few_described() -> None:
     verdict = SetFull().judge(added(*range(100)).did("c1", "read", None, (99, 99, 100)).operations)
     assert verdict.evidence is not None
     assert verdict.reason.endswith("(99 of this kind)")

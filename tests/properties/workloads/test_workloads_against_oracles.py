@@ -38,14 +38,14 @@ from killpoint.properties import (
 from killpoint.properties.workloads.kafka import CYCLES, KINDS
 
 HISTORIES = effort(10_000, 100_000)
-"""How many histories over all workloads."""
+"""The total number of histories over all workloads."""
 
 Call = tuple[str, Value, Value]
 Invent = Callable[[random.Random], Call]
 
 
 def history(source: random.Random, invent: Invent, size: int, pending: float) -> list[Operation]:
-    """Operations of three processes at random, answers and all.  Some fail."""
+    """Generate random operations and results for three processes.  Some fail."""
     clock = count()
     lives = count(3)
     processes = [0, 1, 2]
@@ -170,7 +170,7 @@ def check_counter(source: random.Random, pending: float) -> bool:
 
 
 def check_sum(source: random.Random, pending: float) -> bool:
-    """With a read of somebody new in the end; what others read in the middle of it all does not count."""
+    """A new process makes the final read, and earlier reads do not count."""
     changes = [one for one in history(source, counter_call, 4, pending) if one.function == "add"]
     possible = oracles.sums(changes)
     value = source.choice([*possible, min(possible) - 1, source.randrange(-3, 9)])
@@ -189,7 +189,7 @@ def check_ids(source: random.Random, pending: float) -> bool:
 
 def check_forks(source: random.Random, pending: float) -> bool:
     operations = history(source, lambda source: ("txn", *reading(source, 4)), 8, pending)
-    # Nobody knows of the writes, but that they had begun before.
+    # The writes have unknown outcomes, and only their invocations are known to be earlier.
     info = Outcome.INFO
     writes = [Operation(100 + key, f"w{key}", "txn", (("w", key, 1),), info, None, None, key - 9, None, 0.0, None) for key in range(4)]
     forked = oracles.forks(operations)
@@ -226,7 +226,7 @@ def check_leases(source: random.Random, pending: float) -> bool:
 
 
 def kinds_of(verdict: Verdict) -> set[str]:
-    """All kinds of evidence that a verdict names."""
+    """Return all evidence kinds that a verdict mentions."""
     if verdict.evidence is None:
         return set()
     return {line.split()[1].rstrip(",") for line in verdict.evidence.lines if line.startswith("also ")} | {verdict.evidence.kind}
@@ -237,7 +237,7 @@ def check_kafka(source: random.Random, pending: float) -> bool:
     verdict = KafkaLog(final_polls=False).judge(operations)
     found = kinds_of(verdict)
     expected = kafka_kinds(operations)
-    # Of an offset with two values nobody can say which of them was passed over.
+    # If an offset has two values, it is unclear which one was skipped.
     ambiguous = {"lost-write"} if "inconsistent-offsets" in expected else set()
     assert found - ambiguous == expected - ambiguous, (verdict, operations)
     return bool(found)
@@ -268,15 +268,15 @@ def test_a_checker_agrees_with_its_definition(check: Callable[[random.Random, fl
 
 def test_the_random_logs_have_every_anomaly() -> None:
     found = {kind for seed in range(600) for kind in kafka_kinds(log_history(random.Random(seed), 0.2))}
-    # Those that only transactions have, or that take final polls, are planted one by one elsewhere.
+    # The kinds that need transactions or final polls are planted in other tests.
     assert found == {*KINDS} - {*CYCLES, "precommitted-read", "int-nonmonotonic-send", "unseen"}
 
 
 @pytest.mark.parametrize("isolated_sends", [False, True])
-def test_cycles_of_transactions_are_those_that_trying_every_circle_finds(isolated_sends: bool) -> None:
+def test_transaction_cycles_agree_with_brute_force(isolated_sends: bool) -> None:
     met = set()
     for seed in range(HISTORIES // 20):
-        # Where only what is committed can be polled, there is no cycle but of sends.
+        # If only committed messages can be polled, every cycle needs a `ww` edge.
         committed = seed % 2 == 0
         operations = transaction_history(random.Random(seed), committed)
         verdict = KafkaLog(final_polls=False, isolated_sends=isolated_sends).judge(operations)

@@ -1,4 +1,4 @@
-"""Queues that are drained and sets that are read: every planted violation is found, and what unknown outcomes explain is let pass."""
+"""Queue and set checkers find every planted violation, and allow the effects of unknown outcomes."""
 
 import pytest
 from tales import FAIL, INFO, Tale, invalid, unknown, valid
@@ -34,7 +34,7 @@ def test_an_element_that_never_comes_out_is_lost() -> None:
     assert evidence.operations == (1,)
 
 
-def test_an_element_that_nobody_put_in() -> None:
+def test_an_element_that_was_never_enqueued() -> None:
     invalid(TotalQueue(), filled(1).did("c2", "drain", None, (1, 2)), "unexpected", "element 2 came out with c2's drain")
     invalid(TotalQueue(), Tale().did("c2", "dequeue", None, 1).did("c1", "enqueue", 1), "unexpected", "by then")
 
@@ -107,7 +107,7 @@ def test_an_element_that_is_lost(prop: Workload) -> None:
     invalid(prop, never, "lost", "missing from")
 
 
-def test_the_sentence_on_a_lost_element_tells_its_story() -> None:
+def test_the_reason_describes_the_history_of_a_lost_element() -> None:
     tale = added(17).did("c1", "read", None, (17,)).did("c2", "read", None, (17,)).did("c1", "read", None, ())
     told = "element 17 was added by c3's add (operation 0, ok at 0.200 s), seen by 2 reads, last c2's read (operation 2, begun at 0.500 s)"
     evidence = invalid(SetFull(), tale, "lost", f"lost: {told}, and missing from c1's read (operation 3, begun at 0.700 s)")
@@ -120,7 +120,7 @@ def test_the_sentence_on_a_lost_element_tells_its_story() -> None:
 
 
 @pytest.mark.parametrize("prop", [SetFinal(), SetFull()])
-def test_of_all_reads_without_a_lost_element_the_first_is_named(prop: Workload) -> None:
+def test_the_first_read_that_misses_a_lost_element_is_named(prop: Workload) -> None:
     tale = added(17, 18).did("c1", "read", None, (18,)).did("c1", "read", None, (17, 18))
     for _ in range(3):
         tale.did("c2", "read", None, (18,))
@@ -137,7 +137,7 @@ def test_the_evidence_of_a_lost_element_has_the_read_that_made_it_known() -> Non
     assert evidence.operations == (2, 1, 3)
 
 
-def test_a_stale_read_is_told_with_the_read_that_shows_the_element_again() -> None:
+def test_a_stale_read_cites_the_read_where_the_element_reappears() -> None:
     tale = added(1).did("c1", "read", None, (1,)).did("c2", "read", None, ()).did("c1", "read", None, (1,)).did("c2", "read", None, ())
     told = "missing from c2's read (operation 2, begun at 0.500 s), and seen again by c1's read (operation 3, begun at 0.700 s)"
     evidence = invalid(SetFull(linearizable=True), tale.did("c1", "read", None, (1,)), "stale", told)
@@ -149,7 +149,7 @@ def test_an_element_that_is_in_a_read_twice(prop: Workload) -> None:
     invalid(prop, added(1, 2).did("c1", "read", None, (1, 2, 1)), "duplicate", "element 1 is 2 times in c1's read (operation 2, ok")
 
 
-def test_the_check_for_duplicates_is_alive() -> None:
+def test_the_duplicate_check_fires() -> None:
     # Jepsen's asks whether an element's frequency is below one, so it never fires, whatever is read.
     read = (1, 2, 2, 3, 3, 3)
     frequencies = {element: read.count(element) for element in read}
@@ -167,7 +167,7 @@ def test_an_element_that_was_not_added(prop: Workload) -> None:
     invalid(prop, added(1).did("c3", "add", 2, None, FAIL).did("c1", "read", None, (1, 2)), "aborted-read", "did not add it")
 
 
-def test_a_stale_read_is_only_held_against_a_linearizable_set() -> None:
+def test_a_stale_read_violates_only_a_linearizable_set() -> None:
     tale = added(1, 2).did("c1", "read", None, (1,)).did("c2", "read", None, (1, 2))
     assert "1 element missing from a read for a while, which is allowed" in valid(SetFull(), tale).reason
     invalid(SetFull(linearizable=True), tale, "stale", "element 2 was added by")
@@ -191,7 +191,7 @@ def test_an_insert_that_is_missing_behind_a_later_one() -> None:
     unknown(SequentialInserts(), Tale().did("c1", "read", 5, None, INFO), "nothing was ever read")
 
 
-# -- what is said of them ------------------------------------------------------------------------------
+# -- explanations --------------------------------------------------------------------------------------
 
 
 def test_an_element_that_several_reads_show_later_is_not_said_to_be_seen_by_one_only() -> None:
@@ -199,7 +199,7 @@ def test_an_element_that_several_reads_show_later_is_not_said_to_be_seen_by_one_
     invalid(SetFull(linearizable=True), tale, "stale", "and first seen by c2's read (operation 2, begun at 0.500 s)")
 
 
-def test_what_is_put_in_again_later_does_not_count_when_an_element_comes_out_twice() -> None:
+def test_a_later_enqueue_does_not_explain_a_duplicate() -> None:
     tale = filled(5).did("c2", "dequeue", None, 5).did("c3", "dequeue", None, 5).did("c1", "enqueue", 5).did("c2", "dequeue")
     evidence = invalid(TotalQueue(exactly_once=True), tale, "duplicate", "and had been put in 1 time by then")
     assert evidence.operations == (0, 1, 2)
@@ -211,7 +211,7 @@ def test_an_enqueue_of_unknown_outcome_is_not_said_to_have_put_anything_in() -> 
     invalid(TotalQueue(exactly_once=True), tale, "duplicate", "and had been put in at most 1 time by then")
 
 
-def test_of_an_element_that_is_lost_is_told_what_came_out_since() -> None:
+def test_a_loss_counts_only_dequeues_since_the_enqueue() -> None:
     tale = filled(5, 5).did("c2", "dequeue", None, 5).did("c2", "dequeue")
     said = "from c1's enqueue (operation 0, ok at 0.200 s) on element 5 was put in 2 times and came out 1 time"
     invalid(TotalQueue(), tale, "lost", said)
@@ -223,7 +223,7 @@ def test_a_counter_that_was_read_before_the_last_operation_is_not_said_to_be_unr
     unknown(CounterFinal(), tale.did("c1", "read", None, None, INFO), "no process ended with a read that began after the last change")
 
 
-def test_a_counter_below_its_bounds_is_told_with_what_may_have_been_taken_away() -> None:
+def test_a_low_counter_read_mentions_possible_decrements() -> None:
     tale = Tale().did("c1", "add", 5).did("c2", "add", -1, None, INFO).did("c1", "read", None, 1)
     said = "returned 1, and acknowledged operations, less all that may have been taken away, make it at least 4"
     invalid(CounterBounds(), tale, "below-bounds", said)

@@ -1,4 +1,4 @@
-"""Checkers of workloads watch a simulated run and end it at the first violation: a bank that forgets half of a transfer in a kill."""
+"""A workload checker ends a simulated run at the first violation: a bank that loses half of a transfer when killed."""
 
 from typing import ClassVar
 
@@ -17,7 +17,7 @@ async def balances(disk: Disk) -> dict[str, int]:
 
 
 async def bank(host: Host) -> None:
-    """Writes one account, then the other: a kill between them is the end of the money."""
+    """Write one account and then the other, so a kill between the writes loses money."""
     while True:
         message = await host.receive()
         there = await balances(host.disk)
@@ -51,7 +51,7 @@ class Accounts(Scenario):
         return await client.request("bank", None, timeout=1.0)
 
 
-def test_money_that_a_kill_destroys_is_missed() -> None:
+def test_money_lost_in_a_kill_is_detected() -> None:
     record = search(Accounts, seed=0, examples=200)
     assert record is not None
     assert record.failure is not None
@@ -85,5 +85,5 @@ class Careful(Accounts):
     killpoints = ()
 
 
-def test_money_that_nobody_destroys_is_there() -> None:
+def test_an_atomic_bank_keeps_its_total() -> None:
     assert search(Careful, seed=0, examples=10) is None

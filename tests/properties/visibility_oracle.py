@@ -1,6 +1,6 @@
-"""Consistent view, parallel snapshot isolation and cursor stability by their definition: every order of versions is tried.
+"""A brute-force oracle for consistent view, parallel snapshot isolation and cursor stability.
 
-Adya 1999: a level holds if some order of each key's versions leaves no cycle that it forbids.  Nothing is inferred.
+A level holds if some version order of each key leaves no forbidden cycle (Adya 1999).  The oracle tries every version order.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,7 +15,7 @@ Edges = set[tuple[int, int]]
 
 
 class Read(NamedTuple):
-    """What somebody read of others, and whether he wrote the key afterwards and not before."""
+    """An external read.  `changed` is True if the reader's first write of the key follows the read."""
 
     reader: int
     key: str
@@ -24,7 +24,7 @@ class Read(NamedTuple):
 
 
 def holds(level: str, operations: Sequence[Operation]) -> bool:
-    """True if some order of versions, of all that committed and some of the others, has no cycle that the level forbids."""
+    """Return True if some version order, over the committed and any pending transactions, has no cycle that `level` forbids."""
     certain = [one for one in operations if one.outcome is Outcome.OK]
     doubtful = [one for one in operations if one.outcome is Outcome.INFO]
     reads: list[Read] = []
@@ -38,7 +38,7 @@ def holds(level: str, operations: Sequence[Operation]) -> bool:
 
 
 def external_reads(one: Operation) -> Iterator[Read | None]:
-    """What a transaction read of others; None where it did not read what it had read or written before."""
+    """Yield a transaction's external reads, and None for each read that contradicts its own earlier reads or writes."""
     told: Any = one.result
     known: dict[str, Any] = {}
     mine: dict[str, list[Any]] = {}
@@ -65,7 +65,7 @@ def external_reads(one: Operation) -> Iterator[Read | None]:
 
 
 def sees_the_future(one: Operation) -> bool:
-    """True if a transaction read what it wrote later."""
+    """Return True if a transaction read a value that it wrote only later."""
     told: Any = one.result
     later = {(key, value): place for place, (function, key, value) in enumerate(told) if function != "r"}
     read = (
@@ -78,10 +78,10 @@ def sees_the_future(one: Operation) -> bool:
 
 
 def explained(level: str, some: Sequence[Operation], reads: Sequence[Read]) -> bool:
-    """Whether the versions of these transactions have such an order."""
+    """Return True if the transactions `some` have a version order that satisfies `level`."""
     written: dict[str, dict[int, list[Any]]] = {}
     for one in some:
-        for function, key, value in one.argument:  # type: ignore[union-attr]  # a tuple, as of all transactions
+        for function, key, value in one.argument:  # type: ignore[union-attr]  # a transaction's argument is a tuple
             if function != "r":
                 written.setdefault(key, {}).setdefault(one.id, []).append(value)
     sessions = {(one.id, other.id) for one, other in product(some, some) if one.process == other.process and one.invoked < other.invoked}
@@ -94,7 +94,7 @@ def explained(level: str, some: Sequence[Operation], reads: Sequence[Read]) -> b
 def allowed(
     level: str, orders: Mapping[str, tuple[int, ...]], written: Mapping[str, Any], reads: Sequence[Read], sessions: Edges
 ) -> bool:
-    """Whether these orders of versions explain what was read, without a cycle with fewer than two `rw` edges, or one on a single key."""
+    """Return True if these version orders explain the reads and create no cycle that `level` forbids."""
     edges = {pair for order in orders.values() for pair in combinations(order, 2)}
     edges |= sessions if level == "parallel-snapshot-isolation" else set()
     overwritten: list[tuple[Read, tuple[int, ...]]] = []
@@ -114,7 +114,7 @@ def allowed(
 
 
 def version(value: Any, written: Sequence[Sequence[Any]]) -> int | None:
-    """After how many writers a key holds this; None if it never does."""
+    """Return the number of writers after which the key holds `value`, or None if it never does."""
     if value is None or value == ():
         return 0
     held: tuple[Any, ...] = ()
@@ -126,7 +126,7 @@ def version(value: Any, written: Sequence[Sequence[Any]]) -> int | None:
 
 
 def closure(edges: Edges) -> Edges:
-    """All paths."""
+    """Return the transitive closure."""
     found = set(edges)
     while more := {(a, d) for a, b in found for c, d in found if b == c} - found:
         found |= more
