@@ -65,7 +65,7 @@ class Registers(NamedTuple):
                 place = access.key, access.value
                 where = "" if access.key is None else f" to {render(access.key)}"
                 if access.value == self.initial:
-                    return f"{render(access.value)} is written{where}, which is what was there in the beginning"
+                    return f"{render(access.value)} is written{where}, which is also the initial value"
                 if place in writers:
                     return f"{render(access.value)} is written{where} more than once"
                 writers[place] = access.operation
@@ -81,7 +81,7 @@ def registers(specification: Specification, operations: Iterable[Operation], mod
     each = specification.each if type(specification) is Independent else specification
     kind = next((kind for kind in (KeyValue, Register, CasRegister) if isinstance(each, kind)), None)
     if kind is None or overridden(type(each), kind) - {"initial", "partition"}:
-        raise SpecificationError(f"{model} is about registers (register, cas-register, kv), and {specification.name} is none")
+        raise SpecificationError(f"{model} needs a register model (register, cas-register or kv), not {specification.name}")
     read, write = ("get", "put") if kind is KeyValue else ("read", "write")
     initial = guarded(each).initial
     found = []

@@ -90,7 +90,7 @@ class Safe:
             violation = _find_bad_read(accesses, found.initial, safe=True)
             if violation is not None:
                 return _verdict(self.name, violation)
-        return Verdict(self.name, Status.VALID, "every read during which nobody wrote returned the value last written")
+        return Verdict(self.name, Status.VALID, "every read with no concurrent write returned the value last written")
 
 
 @dataclass(frozen=True)
@@ -141,8 +141,8 @@ class Regular:
         repeated = found.repeated()
         if repeated:
             if analyse(self.specification, operations, SEARCH_BUDGET).status is Status.VALID:
-                return Verdict(self.name, Status.VALID, "the history is linearizable, which is more")
-            return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so it is not known whose write some reads saw")
+                return Verdict(self.name, Status.VALID, "the history is linearizable, which implies this")
+            return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
         for accesses in found.by_key().values():
             violation = _find_order_conflict(accesses, found.initial)
             if violation is not None:
@@ -207,13 +207,13 @@ def _explain_read(
         kind, why, rows = "stale-read", f"{read.who} read {value}, which had been overwritten", ((last, ""), *rows)
     elif access.value == initial:
         rows = tuple((one, "had returned before the read was called") for one, _note in rows)
-        kind, why = "stale-read", f"{read.who} read {value}, which was there in the beginning and had been overwritten"
+        kind, why = "stale-read", f"{read.who} read {value}, the initial value, which had been overwritten"
     elif candidates:
         rows = ((candidates[0], "was called after the read had returned"),)
-        kind, why = "future-read", f"{read.who} read {value} before anybody wrote it"
+        kind, why = "future-read", f"{read.who} read {value} before it was written"
     else:
-        rows, note = (), "nobody wrote that"
-        kind, why = "never-written", f"{read.who} read {value}, which nobody wrote"
+        rows, note = (), "that value was never written"
+        kind, why = "never-written", f"{read.who} read {value}, which was never written"
     return RegisterViolation(kind, why, (*rows, (read, note)))
 
 
@@ -267,7 +267,7 @@ def _find_order_conflict(accesses: Sequence[Access], initial: Value) -> Register
     last = max((operation for operation, _note in noted_rows), key=lambda one: one.invoked)
     noted_rows.append((last, "so no order of the writes explains all of these"))
     values = [render(value) for value, group in groups.items() if any(rows[number] is group for number, _by in cycle)]
-    why = f"the writes of {', '.join(values)} would each have to come before the next, in a circle"
+    why = f"the writes of {', '.join(values)} would each have to come before the next, in a cycle"
     return RegisterViolation("no-order-of-writes", why, tuple(noted_rows))
 
 

@@ -126,13 +126,13 @@ class SequentiallyConsistent:
         if saturation is not None:
             if saturation.unwritten is not None:
                 read = saturation.unwritten.operation
-                evidence = Evidence("never-written", told((read, "nobody wrote that")), (read.id,))
-                return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: nobody wrote that", evidence)
+                evidence = Evidence("never-written", told((read, "that value was never written")), (read.id,))
+                return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: that value was never written", evidence)
             if not saturation.close(expired):
                 return Status.INVALID, self._cycle_verdict(saturation)
             order = saturation.attempt()
             if order is not None and _is_legal(self.specification, order):
-                return Status.VALID, "by an order made from what must come before what"
+                return Status.VALID, "by an order built from the required precedences"
             required, awaiting = saturation.required(), saturation.awaiting()
             counting = [one.operation for one in saturation.nodes]
         search = Interleavings(guarded(self.specification, counting), counting, required, awaiting)
@@ -169,7 +169,7 @@ class SequentiallyConsistent:
         operations = [saturation.nodes[number].operation for number in numbers]
         lines = [*told(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.why, steps))]
         lines.append("So each of them would have to come before itself, in any order that respects the processes.")
-        why = f"{len(edges)} operations would each have to come before the next, in a circle: {'; '.join(map(saturation.why, edges[:3]))}"
+        why = f"{len(edges)} operations would each have to come before the next, in a cycle: {'; '.join(map(saturation.why, edges[:3]))}"
         evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
 

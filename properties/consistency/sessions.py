@@ -101,9 +101,9 @@ class SessionGuarantee:
 
     def __post_init__(self) -> None:
         if self.guarantee not in GUARANTEES:
-            raise SpecificationError(f"there is no session guarantee {self.guarantee!r}: there are {', '.join(GUARANTEES)}")
+            raise SpecificationError(f"unknown session guarantee {self.guarantee!r}: choose one of {', '.join(GUARANTEES)}")
         if self.workload not in ("", "list-append", "rw-register"):
-            raise SpecificationError(f"there is no workload {self.workload!r}: there are list-append and rw-register")
+            raise SpecificationError(f"unknown workload {self.workload!r}: choose list-append or rw-register")
 
     @property
     def name(self) -> str:
@@ -137,7 +137,7 @@ class SessionGuarantee:
         found = registers(self.specification, chosen, f"the guarantee of {self.guarantee}")
         repeated = found.repeated()
         if repeated:
-            return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so it is not known whose write some reads saw")
+            return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
         nodes = of_registers(found)
         unreadable = self._find_unwritten_read(found, nodes)
         unreadable = self._find_future_read(nodes, {}) if unreadable is None else unreadable
@@ -147,8 +147,8 @@ class SessionGuarantee:
         """Return an invalid verdict for the first read of a value that was never written, or None."""
         for node in nodes:
             if not node.writes and node.writer == BEGINNING and node.value != found.initial:
-                why = f"{node.operation.describe()}: nobody wrote that"
-                lines = told((node.operation, "nobody wrote that"))
+                why = f"{node.operation.describe()}: that value was never written"
+                lines = told((node.operation, "that value was never written"))
                 return Verdict(self.name, Status.INVALID, why, Evidence("never-written", lines, (node.operation.id,)))
         return None
 
@@ -176,7 +176,7 @@ class SessionGuarantee:
         edges = sessions.circle()
         if edges is None:
             reads = sum(not node.writes and not node.own for node in nodes)
-            sentence = f"what {reads} reads of {sessions.count} sessions returned goes with {self.guarantee}"
+            sentence = f"what {reads} reads of {sessions.count} sessions returned satisfies {self.guarantee}"
             return Verdict(self.name, Status.VALID, sentence if reads else "nothing was read")
         steps = [step for edge in edges for step in (*sessions.way(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
@@ -319,7 +319,7 @@ class Sessions:
         if why == VERSION:
             return f"{other} comes after {one}, as {self._describe(self.witness(source, target))} shows"
         if why == source:
-            return f"{one} saw none of what was written, so not {other}, which it had to see"
+            return f"{one} returned the initial value and missed {other}, which it had to see"
         return f"{self._describe(why)} returned {other}, and had to see {one} as well, which must then be older"
 
     def witness(self, write: int, later: int) -> int:

@@ -71,7 +71,7 @@ class BoundedStaleness:
 
     def __post_init__(self) -> None:
         if not 0 <= self.seconds < float("inf"):
-            raise SpecificationError(f"staleness is bounded by a number of seconds, 0 or more, and {self.seconds} is none")
+            raise SpecificationError(f"the staleness bound must be a finite number of seconds, 0 or more, not {self.seconds}")
 
     @property
     def name(self) -> str:
@@ -97,7 +97,7 @@ class BoundedStaleness:
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         if self.seconds and len(chosen) > 1 and not any(one.invoked_at or one.completed_at for one in chosen):
-            why = "the history has no times (all are 0), so nobody can say how many seconds old a read was"
+            why = "the history has no times (all are 0), so the staleness of reads cannot be measured"
             return Verdict(self.name, Status.UNKNOWN, why)
         stretched = self._stretch_reads(chosen)
         analysis = analyse(self.specification, stretched, self.budget, expired)
@@ -108,7 +108,7 @@ class BoundedStaleness:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         each = self.specification.each if type(self.specification) is Independent else self.specification
         if self.seconds and type(each).pure is Specification.pure and guarded(each) is not each:
-            raise SpecificationError(f"{each.name} does not say which operations are reads (`pure`), so nobody can say how old one was")
+            raise SpecificationError(f"{each.name} does not say which operations are reads: define its `pure` method")
         note = (f"(every read was allowed to be {by} behind)",) if self.seconds else ()
         return _invalid_verdict(self.name, "too-stale", self.specification, analysis, chosen, note)
 
@@ -205,7 +205,7 @@ class KAtomic:
 
     def __post_init__(self) -> None:
         if self.versions < 1:
-            raise SpecificationError(f"staleness is bounded by a number of versions, 1 or more, and {self.versions} is none")
+            raise SpecificationError(f"the staleness bound must be a number of versions, 1 or more, not {self.versions}")
 
     @property
     def name(self) -> str:
@@ -290,7 +290,7 @@ def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> l
             continue
         writers = [one for one in by_value.get(access.value, ()) if one.invoked < (read.completed or 0)]
         if not writers and access.value != found.initial:
-            return [(read, "nobody had written that")]
+            return [(read, "that value had not been written")]
         if any(one.completed is None for one in writers):
             continue
         since = max((one.completed or 0 for one in writers), default=-1)

@@ -100,7 +100,7 @@ def analyse(
         SpecificationError: The workload is unknown, or an operation is not one of its transactions.
     """
     if workload not in WORKLOADS:
-        raise SpecificationError(f"there is no workload {workload!r}: there are {' and '.join(WORKLOADS)}")
+        raise SpecificationError(f"unknown workload {workload!r}: choose {' or '.join(WORKLOADS)}")
     given = with_outcomes(operations)
     ambiguous = ""
     writers: tuple[int, ...] = ()

@@ -19,25 +19,25 @@ EXAMPLES = 4
 
 
 MEANINGS = {
-    "garbage-read": "a transaction read what nobody had written",
+    "garbage-read": "a transaction read a value that was never written",
     "duplicate-elements": "a list held an element more than once",
-    "cyclic-versions": "the versions of a key have no order, if keys are as was assumed",
-    "G0": "transactions overwrote one another in a circle (dirty write)",
-    "G1a": "a transaction read what one that failed had written (aborted read)",
-    "dirty-update": "a transaction wrote upon what one that failed had written",
+    "cyclic-versions": "the assumptions about keys give a cyclic version order",
+    "G0": "transactions overwrote one another in a cycle (dirty write)",
+    "G1a": "a transaction read a write of a failed transaction (aborted read)",
+    "dirty-update": "a transaction built on a write of a failed transaction",
     "incompatible-order": "a read of a list contradicts another one, or the order in which a transaction appended to it",
-    "G1b": "a transaction read what another was about to replace (intermediate read)",
-    "future-read": "a transaction read what it wrote only later",
-    "G1c": "transactions saw or overwrote one another's writes in a circle",
+    "G1b": "a transaction read another's non-final write (intermediate read)",
+    "future-read": "a transaction read a value before writing it itself",
+    "G1c": "transactions saw or overwrote one another's writes in a cycle",
     "internal": "a transaction contradicts itself",
-    "lost-update": "a transaction changed a version that another had changed, without that change",
+    "lost-update": "a transaction updated a key without seeing another's update",
     "G-single": "a transaction missed a write that came before it (read skew)",
-    "G-nonadjacent": "what was read fits no order of the writes (long fork)",
-    "G2-item": "transactions missed one another's writes in a circle (write skew)",
+    "G-nonadjacent": "the reads fit no single order of the writes (long fork)",
+    "G2-item": "transactions missed one another's writes in a cycle (write skew)",
     "OTV": "a transaction saw what another wrote, and then did not (observed transaction vanishes)",
     "OTV-process": "a transaction saw what another wrote, and then did not, if the order of each process counts",
-    "fractured-read": "a transaction saw only a part of what another wrote, or not what its own process had written",
-    "causality-violation": "a transaction missed what came before something that it saw",
+    "fractured-read": "a transaction saw only some writes of another, or missed a write of its own process",
+    "causality-violation": "a transaction saw a write but missed one that causally precedes it",
 }
 """A short description of each kind of anomaly.  The name of a cycle may also end in one of the suffixes in `COUNTING`."""
 

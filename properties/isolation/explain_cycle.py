@@ -68,7 +68,7 @@ def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places 
 def _conclusion(steps: Sequence[Step]) -> str:
     names = [f"T{step.before}" for step in steps]
     names = names if len(names) <= MAX_CYCLE_SHOWN else [*names[:MAX_CYCLE_SHOWN], "..."]
-    return f"So the order would be {', '.join(names)} and then {names[0]} again, which cannot be."
+    return f"So the order would be {', '.join(names)} and then {names[0]} again, which is impossible."
 
 
 def summary(anomaly: Anomaly) -> str:
@@ -78,7 +78,7 @@ def summary(anomaly: Anomaly) -> str:
     if len(anomaly.steps) == 2:
         return "; ".join(step.why for step in anomaly.steps)
     names = [f"T{step.before}" for step in anomaly.steps]
-    return f"{', '.join(names[:8])}{', ...' if len(names) > 8 else ''} would each have to come before the next, in a circle"
+    return f"{', '.join(names[:8])}{', ...' if len(names) > 8 else ''} would each have to come before the next, in a cycle"
 
 
 def _without_junctions(cycle: Cycle, count: int) -> Cycle:

@@ -25,7 +25,7 @@ FULL_ANALYSIS_LIMIT = 1_000
 MAX_WRITERS_SHOWN = 2
 """The maximum number of writers named for an ambiguous value."""
 
-UNDECIDED = "nothing that it forbids was found, but the search for an order of the transactions that shows it was given up"
+UNDECIDED = "no violation was found, but the search for a valid order of the transactions ran out of budget"
 
 
 @dataclass(frozen=True)
@@ -72,13 +72,13 @@ class Isolation:
 
     def __post_init__(self) -> None:
         if self.level not in LEVELS:
-            raise SpecificationError(f"there is no level of isolation {self.level!r}: there are {', '.join(LEVELS)}")
+            raise SpecificationError(f"unknown isolation level {self.level!r}: choose one of {', '.join(LEVELS)}")
         if self.workload not in WORKLOADS:
-            raise SpecificationError(f"there is no workload {self.workload!r}: there are {' and '.join(WORKLOADS)}")
+            raise SpecificationError(f"unknown workload {self.workload!r}: choose {' or '.join(WORKLOADS)}")
         if self.workload == "list-append" and self.initial_value is not None:
-            raise SpecificationError("lists are empty at first")
+            raise SpecificationError("initial_value applies only to rw-register, because lists always start empty")
         if self.workload == "list-append" and (self.sequential_keys or self.linearizable_keys):
-            raise SpecificationError("lists show the order of their versions: assumptions about keys are for rw-register")
+            raise SpecificationError("sequential_keys and linearizable_keys apply only to rw-register, not to list-append")
 
     @property
     def name(self) -> str:
@@ -115,7 +115,7 @@ class Isolation:
         if not analysis.transactions:
             return Verdict(self.name, Status.VALID, "there are no transactions to judge")
         found = ", ".join(kind for kind, _count in analysis.counts)
-        others = f"; but for {found}, which this level allows" if found else ""
+        others = f"; found {found}, which this level allows" if found else ""
         return Verdict(self.name, Status.VALID, f"nothing that {self.level} forbids was read{others}")
 
     def _analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
@@ -149,7 +149,7 @@ class Isolation:
         if analysis.undecided:
             lines.append(f"Not decided: {', '.join(analysis.undecided)}.")
         if analysis.unasked:
-            lines.append(f"Not looked for, as it takes longer: {', '.join(analysis.unasked)}.")
+            lines.append(f"Not checked, to save time: {', '.join(analysis.unasked)}.")
         evidence = Evidence(decisive.kind, tuple(lines), decisive.operations)
         reason = f"{decisive.kind}: {meaning(decisive.kind)}"
         return Verdict(self.name, Status.INVALID, reason, evidence)

@@ -276,7 +276,7 @@ class Registers(Transactions):
             because, shows = self._explain_order(name, log, one, other)
             lines.append(f"{name} = {shown(one)} before {name} = {shown(other)}: {because}")
             told += shows
-        lines.append(f"So these versions of {name} go in a circle, if keys are as was assumed.")
+        lines.append(f"So the assumptions about keys put these versions of {name} in a cycle.")
         writers = tuple(dict.fromkeys(self.operations[log.writers[version]].id for version in versions if version in log.writers))
         self.findings.keep(Anomaly("cyclic-versions", tuple(lines), writers, witnesses=tuple(told)))
 

@@ -154,10 +154,10 @@ class Transactions(ABC):
                 ambiguous[key] = next((value, row) for value, row in repeated.items() if value in read[key])
         if ambiguous:
             key, (value, numbers) = next(iter(ambiguous.items()))
-            unclear = "who read it does not say whose write it saw"
+            unclear = "a read of it does not identify the writer"
             what = f"{shown(value)} is not a unique value of {shown(key)}: {unclear}"
             if value is None:
-                what = f"what every key begins with was written to {shown(key)} as well: {unclear}"
+                what = f"the initial value was written to {shown(key)} as well: {unclear}"
             raise AmbiguityError(what, tuple(ambiguous), [self.operations[number].id for number in dict.fromkeys(numbers)])
         return writers
 
@@ -201,8 +201,8 @@ class Transactions(ABC):
         if not isinstance(one, tuple) or len(one) != 3:
             return f"a micro-operation is a triple (f, key, value), not {render(one)}"
         if one[0] not in (self.write, READ):
-            return f"there is no micro-operation {render(one[0])}: there are {self.write} and {READ}"
+            return f"unknown micro-operation {render(one[0])}: use {self.write} or {READ}"
         return ""
 
 
-UNHASHABLE = "a key or a value in it is not immutable, so it cannot be told from others"
+UNHASHABLE = "it contains a mutable key or value; use tuples instead of lists, sets or dicts"

@@ -73,7 +73,7 @@ class Bank(Workload):
                 kind = "missing-account" if len(balances) < rows else "unexpected-account"
                 self._note(findings, kind, read, f"shows {counted(len(balances), 'account')}, and the first read {rows}")
             elif unexpected:
-                self._note(findings, "unexpected-account", read, f"shows an account that there is not: {_format_accounts(unexpected)}")
+                self._note(findings, "unexpected-account", read, f"shows an unknown account: {_format_accounts(unexpected)}")
             elif isinstance(read.result, tuple) and len(balances) < len(read.result):
                 twice = [account for account, times in Counter(account for account, _balance in read.result).items() if times > 1]
                 self._note(findings, "repeated-account", read, f"shows more than one balance of {_format_accounts(twice)}")
@@ -83,7 +83,7 @@ class Bank(Workload):
                 self._note_total(findings, read, total, assumed, operations)
             elif not self.negative and amounts and min(amounts) < 0:
                 below = [f"{render(account)}: {balance}" for account, balance in balances.items() if balance is not None and balance < 0]
-                self._note(findings, "negative-balance", read, f"shows a balance below nothing: {listed(below[:TOLD])}")
+                self._note(findings, "negative-balance", read, f"shows a negative balance: {listed(below[:TOLD])}")
         return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')}, each with a total of {total}{assumed}")
 
     def _balances(self, read: Operation) -> dict[Value, int | None]:
@@ -126,7 +126,7 @@ class Bank(Workload):
         seen = sum(balance for balance in self._balances(read).values() if balance is not None)
         transfers = (one for one in operations if one.function == "transfer" and one.outcome is not FAIL and _overlaps(one, read))
         half = [one for one in transfers if abs(self._amount(one)) == abs(seen - total)][:1]
-        hint = f"; {ended(half[0])} moved just the difference meanwhile" if half else ""
+        hint = f"; {ended(half[0])} concurrently moved exactly the difference" if half else ""
         findings.note(
             "wrong-total", lambda: f"{ended(read)} shows a total of {seen}, and it must be {total}{assumed}{hint}", *half, read
         )

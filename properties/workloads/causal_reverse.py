@@ -50,7 +50,7 @@ class CausalReverse(Workload):
         parts = _by_key(operations) if keyed else {None: operations}
         for part in parts.values():
             _KeyHistory(part, keyed=keyed).judge(findings)
-        return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} in accordance with real time")
+        return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} consistent with real time")
 
 
 def _is_keyed(operations: Sequence[Operation]) -> bool:
@@ -156,7 +156,7 @@ class _KeyHistory:
         if failed is not None:
             findings.note("aborted-read", lambda: f"{ended(read)} shows {render(value)}, which {ended(failed)} did not write", failed, read)
         else:
-            findings.note("unexpected", lambda: f"{ended(read)} shows {render(value)}, which nobody had written by then", read)
+            findings.note("unexpected", lambda: f"{ended(read)} shows {render(value)}, which had not been written by then", read)
 
 
 def _describe_reversal(read: Operation, last: Operation, missing: Operation) -> str:

@@ -69,7 +69,7 @@ class Compose:
         for prop in properties:
             if isinstance(prop, type) or not isinstance(prop, Property):
                 what = f"{prop.__name__}, a class" if isinstance(prop, type) else repr(prop)
-                raise SpecificationError(f"Compose takes properties, such as Bank(), and this is none: {what}")
+                raise SpecificationError(f"Compose takes property instances such as Bank(), not {what}")
         object.__setattr__(self, "properties", properties)
 
     @property
@@ -91,7 +91,7 @@ class Compose:
         verdicts = []
         for prop in self.properties:
             if not isinstance(prop, _Judge):
-                raise SpecificationError(f"{prop.name} looks at the events of a run, so operations alone cannot be judged")
+                raise SpecificationError(f"{prop.name} looks at the events of a run, so it cannot check a list of operations")
             verdicts.append(prop.judge(given))
         return composed(verdicts)
 

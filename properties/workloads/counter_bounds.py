@@ -91,9 +91,9 @@ class CounterBounds(Workload):
 
 
 def _describe_too_low(read: Operation, low: int, *, taken: bool) -> str:
-    less = ", less all that may have been taken away," if taken else ""
+    less = ", minus all possible decrements," if taken else ""
     return f"{ended(read)} returned {render(read.result)}, and acknowledged operations{less} make it at least {low}"
 
 
 def _describe_too_high(read: Operation, high: int) -> str:
-    return f"{ended(read)} returned {render(read.result)}, and all that had begun by then make it at most {high}"
+    return f"{ended(read)} returned {render(read.result)}, and the operations invoked by then make it at most {high}"

@@ -75,5 +75,5 @@ class CounterFinal(Workload):
 
 
 def _describe_wrong_sum(read: Operation, low: int, high: int) -> str:
-    sums = f"{low}" if low == high else f"some sum from {low} to {high}, as nobody knows of some changes whether they happened"
+    sums = f"{low}" if low == high else f"some sum from {low} to {high}, because some changes have unknown outcomes"
     return f"{ended(read)} returned {render(read.result)} after the last change, and what was added makes {sums}"

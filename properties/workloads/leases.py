@@ -77,7 +77,7 @@ class Lease(Workload):
 
     def __post_init__(self) -> None:
         if (self.duration is not None and not self.duration > 0) or not self.bound >= 0:
-            raise SpecificationError("Lease: a duration is more than 0 seconds, and a bound on clocks at least 0")
+            raise SpecificationError("Lease: duration must be more than 0 seconds, and bound must be at least 0")
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
@@ -130,13 +130,13 @@ class Lease(Workload):
             return findings.verdict()
         tokens = any(lease.given or lease.written for lease in leases.values())
         if grants and endless == grants:
-            why = "how long (duration says that of all)" if timed else "when, as the history has no times"
+            why = "how long it lasts (set duration for all grants)" if timed else "when, as the history has no times"
             if not tokens:
                 return self._unknown(f"none of {counted(grants, 'grant')} says {why}, and none has a token")
             return self._unknown(f"tokens rise and old ones are refused, but none of {counted(grants, 'grant')} says {why}")
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
         rising = "; tokens rise and old ones are refused" if tokens else ""
-        return self._valid(f"{counted(grants, 'grant')}, no two surely at once{some}{rising}")
+        return self._valid(f"{counted(grants, 'grant')}, no two known to overlap{some}{rising}")
 
     def _call(self, one: Operation, process: str) -> _Call:
         argument, result = one.argument, one.result if one.outcome is OK else None
@@ -169,7 +169,7 @@ class Lease(Workload):
         if isinstance(value, bool | str):
             return None
         if not isinstance(value, int | float):
-            raise malformed(self.name, one, f"tokens and times are numbers, and {render(value)} is none")
+            raise malformed(self.name, one, f"tokens and times must be numbers, not {render(value)}")
         return value
 
     def _until(self, one: Operation, call: _Call) -> float | None:

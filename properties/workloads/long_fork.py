@@ -148,7 +148,7 @@ class LongFork(Workload):
         if culprit is not None:
             findings.note("aborted-read", lambda: f"{ended(read)} shows {what}, which {ended(culprit)} did not write", culprit, read)
         else:
-            findings.note("unexpected", lambda: f"{ended(read)} shows {what}, which nobody had written by then", read)
+            findings.note("unexpected", lambda: f"{ended(read)} shows {what}, which had not been written by then", read)
 
 
 Keys: TypeAlias = tuple[Value, ...]

@@ -143,7 +143,7 @@ class Monotonic(Workload):
             group = None if self.by is None else fields.get(self.by)
         stamp = _timestamp(timestamp)
         if value is None or stamp is None:
-            raise malformed(self.name, read, f"{render(row)} is no row, which has a whole value and a timestamp (val and sts)")
+            raise malformed(self.name, read, f"{render(row)} is not a row: it needs an integer value and a timestamp (val and sts)")
         return _Row(stamp, value, group)
 
     @staticmethod

@@ -62,7 +62,7 @@ class TotalQueue(Workload):
             return self._unknown(f"{counted(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}")
         if not any(one.function == "enqueue" for one in operations):
             return self._valid("nothing was enqueued, and nothing came out")
-        again = f", {counted(repeated, 'element')} more than once, which is not held against the queue" if repeated else ""
+        again = f", {counted(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
         return self._valid(f"every acknowledged element came out{again}")
 
     def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
@@ -127,7 +127,7 @@ class TotalQueue(Workload):
         else:
             findings.note(
                 "unexpected",
-                lambda: f"element {render(value)} came out with {ended(dequeue)}, and nobody had put it in by then",
+                lambda: f"element {render(value)} came out with {ended(dequeue)}, but had not been enqueued by then",
                 dequeue,
             )
 

@@ -99,7 +99,7 @@ class SetFinal(Workload):
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("the set was never read, so nothing can be said of what is in it")
+            return self._unknown("the set was never read, so its contents are unknown")
         final = max(reads, key=lambda one: one.completed or 0)
         assert final.completed is not None
         shown = collection(self.name, final)
@@ -148,7 +148,7 @@ class SetFull(Workload):
         findings = Findings(self.name, "lost", "duplicate", "unexpected", "aborted-read", "stale")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("the set was never read, so nothing can be said of what is in it")
+            return self._unknown("the set was never read, so its contents are unknown")
         adds = _Adds(operations)
         shown = self._index_reads(reads, adds, findings)
         unseen = _Sightings((), NEVER, len(reads) - 1)

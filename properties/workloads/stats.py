@@ -66,7 +66,7 @@ def _format_outcomes(by_end: dict[Outcome, int]) -> str:
 
 
 def _describe_never_ok(function: str, by_end: dict[Outcome, int]) -> str:
-    return f"no {function} ever ended ok ({_format_outcomes(by_end)}), so nobody saw it work"
+    return f"no {function} ever ended ok ({_format_outcomes(by_end)}), so it was not tested"
 
 
 @dataclass(frozen=True)

@@ -77,7 +77,7 @@ class Workload(ABC):
         unfit = next((one for one in operations if one.function in self.unfit), None) if self.unfit else None
         if unfit is not None:
             knows = " and ".join(sorted(self.functions or ()))
-            raise SpecificationError(f"{self.name} knows {knows} only, and {unfit.function} changes what they find").about(unfit)
+            raise SpecificationError(f"{self.name} supports only {knows}, but {unfit.function} also changes the state").about(unfit)
 
     @abstractmethod
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

@@ -57,7 +57,7 @@ class Connection:
             raise SilentError(f"what listens at {address} said nothing within {timeout:g} s") from None
         except (OSError, WireError, msgspec.MsgspecError) as error:
             self._socket.close()
-            raise UnreachableError(f"what listens at {address} is no process of a cluster: {error}") from None
+            raise UnreachableError(f"what listens at {address} is not a cluster process: {error}") from None
         self._frames.limit = LONGEST
         if self._greeting.cluster != cluster:
             self._socket.close()

@@ -26,7 +26,7 @@ def parse_duration(text: str) -> float:
     """
     match = _DURATION.fullmatch(text)
     if match is None:
-        raise ValueError(f"{text!r} is no duration: write 90s, 15m, 24h or 3d")
+        raise ValueError(f"{text!r} is not a duration: write 90s, 15m, 24h or 3d")
     return float(match[1]) * _UNITS[match[2]]
 
 
@@ -41,9 +41,9 @@ def parse_moment(text: str) -> float:
     try:
         moment = datetime.fromisoformat(text)
     except ValueError:
-        raise ValueError(f"{text!r} is no moment: write 2h for two hours ago, or 2026-03-01T02:15Z") from None
+        raise ValueError(f"{text!r} is not a time: write 2h for two hours ago, or 2026-03-01T02:15Z") from None
     if moment.tzinfo is None:
-        raise ValueError(f"{text!r} does not say in which time zone: put a Z behind it for UTC")
+        raise ValueError(f"{text!r} has no time zone: append Z for UTC")
     return moment.timestamp()
 
 

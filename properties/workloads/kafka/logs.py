@@ -292,7 +292,7 @@ class Logs:
                 describe = partial("{} polled {}, which {} did not send".format, ended(one), named(key, message), ended(failed))
                 self._findings.note("aborted-read", describe, failed, one)
             else:
-                describe = partial("{} polled {}, which nobody had sent by then".format, ended(one), named(key, message))
+                describe = partial("{} polled {}, which had not been sent by then".format, ended(one), named(key, message))
                 self._findings.note("unexpected", describe, one)
 
     def _note_duplicates(self, key: Value, log: Log) -> None:

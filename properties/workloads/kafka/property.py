@@ -99,7 +99,7 @@ class KafkaLog(Workload):
         if unseen and self.final_polls is None:
             send, key, message = logs.message_at(unseen[0])
             what = f"{named(key, message)}, sent by {ended(send)}, was never polled ({counted(len(unseen), 'message')} like this)"
-            return self._unknown(f"{what}: it is lost, or the history ends too early (final_polls says which)")
+            return self._unknown(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
         besides = f"; {counted(len(unseen), 'acknowledged message')} not polled" if unseen else ""
         return self._valid(f"{counted(logs.polled, 'poll')} in the order of {counted(len(logs.by_key), 'log')}{besides}")
 
@@ -120,7 +120,7 @@ class KafkaLog(Workload):
 
 def _describe_lost(logs: Logs, send: Operation, key: Value, message: Message) -> str:
     highest = named(key, logs.by_key[key].highest)
-    return f"{named(key, message)}, sent by {ended(send)}, was polled by nobody, though {highest} was"
+    return f"{named(key, message)}, sent by {ended(send)}, was never polled, though {highest} was"
 
 
 def _describe_unseen(send: Operation, key: Value, message: Message) -> str:

@@ -215,7 +215,7 @@ def test_repeated_values_make_the_verdict_unknown() -> None:
     history = told("a 0-1 w1", "a 2-3 w2", "a 4-5 w1", "b 6-7 r1")
     verdict = SessionGuarantee("monotonic-reads").judge(history)
     assert verdict.status is Status.UNKNOWN
-    assert verdict.reason == "1 is written more than once, so it is not known whose write some reads saw"
+    assert verdict.reason == "1 is written more than once, so some reads do not identify their writer"
     assert Regular(strong=True).judge(history).status is Status.VALID
     fuzzy = told("a 0-9 w1", "b 1-8 w2", "a 10-11 w3", "e 10-12 w1", "c 13-14 r3", "d 15-16 r1", "c 17-18 r3")
     assert Regular(strong=True).judge(fuzzy).status is Status.UNKNOWN
@@ -287,7 +287,7 @@ def test_a_register_with_a_custom_step_is_searched_or_rejected() -> None:
     assert SequentiallyConsistent(Capped()).judge(lower).status is Status.VALID
     assert BoundedStaleness(Capped()).judge(lower).status is Status.VALID
     for prop in (Safe(Capped()), Regular(Capped()), SessionGuarantee("causal", Capped()), KAtomic(Capped())):
-        with pytest.raises(SpecificationError, match=r"is about registers .*, and Capped is none"):
+        with pytest.raises(SpecificationError, match=r"needs a register model .*, not Capped"):
             prop.judge(lower)
 
 
@@ -297,9 +297,9 @@ def test_a_register_with_a_custom_step_is_searched_or_rejected() -> None:
         (lambda: KAtomic(versions=0), "1 or more"),
         (lambda: BoundedStaleness(seconds=-1), "0 or more"),
         (lambda: BoundedStaleness(seconds=float("nan")), "0 or more"),
-        (lambda: SessionGuarantee("monotonic"), "there are read-your-writes"),
-        (lambda: SessionGuarantee("causal", workload="bank"), "there are list-append and rw-register"),
-        (lambda: Regular(FifoQueue()).judge([operation(0, "enqueue", 1)]), "about registers"),
+        (lambda: SessionGuarantee("monotonic"), "choose one of read-your-writes"),
+        (lambda: SessionGuarantee("causal", workload="bank"), "choose list-append or rw-register"),
+        (lambda: Regular(FifoQueue()).judge([operation(0, "enqueue", 1)]), "needs a register model"),
         (lambda: Regular(CasRegister()).judge([operation(0, "cas", (1, 2))]), "reads and writes at once"),
         (lambda: Regular().judge([operation(0, "jump")]), "no operation 'jump'"),
         (lambda: BoundedStaleness(Capped(), 0.1).judge(STALE), "Capped does not say which operations are reads"),
@@ -454,9 +454,9 @@ def test_a_read_of_a_missing_key_is_shown_as_recorded() -> None:
     rows = (("a", "put", ("x", 1), None, (0, 1)), ("a", "get", "x", None, (2, 3)))
     operations = [operation(number, *row[1:], process=row[0]) for number, row in enumerate(rows)]
     verdict = Regular(KeyValue()).judge(operations)
-    assert verdict.reason == "a read None, which was there in the beginning and had been overwritten"
+    assert verdict.reason == "a read None, the initial value, which had been overwritten"
     verdict = SessionGuarantee("read-your-writes", KeyValue()).judge(operations)
-    assert "a's read of x = None saw none of what was written" in verdict.reason
+    assert "a's read of x = None returned the initial value and missed" in verdict.reason
 
 
 @pytest.mark.parametrize("guarantee", ["monotonic-writes", "writes-follow-reads"])

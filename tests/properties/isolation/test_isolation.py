@@ -33,7 +33,7 @@ def test_evidence_explains_the_cycle_and_lists_the_remaining_levels() -> None:
         "T1 (b, event 1): append 1 to y, read x = [] -> ok",
         "rw  T0 read y = [], so T0 came before T1, which appended 1",
         "rw  T1 read x = [], so T1 came before T0, which appended 1",
-        "So the order would be T0, T1 and then T0 again, which cannot be.",
+        "So the order would be T0, T1 and then T0 again, which is impossible.",
         "Ruled out: repeatable-read, and all that is stronger.",
         "Still standing: strong-snapshot-isolation.",
     )
@@ -43,7 +43,7 @@ def test_evidence_explains_the_cycle_and_lists_the_remaining_levels() -> None:
 def test_a_valid_verdict_mentions_allowed_anomalies() -> None:
     verdict = Isolation("snapshot-isolation").judge(WRITE_SKEW)
     assert verdict.status is Status.VALID
-    assert verdict.reason == "nothing that snapshot-isolation forbids was read; but for G2-item, which this level allows"
+    assert verdict.reason == "nothing that snapshot-isolation forbids was read; found G2-item, which this level allows"
 
 
 def test_every_kind_of_edge_is_explained() -> None:
@@ -152,7 +152,7 @@ def test_repeated_values_that_were_read_are_unknown(workload: str) -> None:
     verdict = Isolation(workload=workload).judge([*twice, read])
     assert verdict.status is Status.UNKNOWN
     assert verdict.reason == (
-        "1 is not a unique value of x: who read it does not say whose write it saw (written by T0 (p0, event 0) and T1 (p1, event 1))"
+        "1 is not a unique value of x: a read of it does not identify the writer (written by T0 (p0, event 0) and T1 (p1, event 1))"
     )
     alone = Isolation(workload=workload).judge([transaction(0, ((write, "x", 1), (write, "x", 1)), (0, 1)), read])
     assert (alone.status, alone.reason.endswith("(written by T0 (p0, event 0))")) == (Status.UNKNOWN, True)
@@ -196,7 +196,7 @@ def test_writing_the_initial_value_is_unknown() -> None:
     history = [transaction(0, (("w", "x", None),), (0, 1)), transaction(1, (("r", "x", None),), (2, 3))]
     verdict = Isolation(workload="rw-register").judge(history)
     assert verdict.status is Status.UNKNOWN
-    assert "what every key begins with was written to x as well" in verdict.reason
+    assert "the initial value was written to x as well" in verdict.reason
 
 
 def test_reads_may_omit_the_value_placeholder() -> None:
@@ -208,13 +208,13 @@ def test_reads_may_omit_the_value_placeholder() -> None:
 
 
 def test_unknown_levels_and_workloads_are_rejected() -> None:
-    with pytest.raises(SpecificationError, match="no level of isolation 'high': there are strict-serializable, "):
+    with pytest.raises(SpecificationError, match="unknown isolation level 'high': choose one of strict-serializable, "):
         Isolation("high")
-    with pytest.raises(SpecificationError, match="no workload 'queue': there are list-append and rw-register"):
+    with pytest.raises(SpecificationError, match="unknown workload 'queue': choose list-append or rw-register"):
         Isolation(workload="queue")
-    with pytest.raises(SpecificationError, match="no workload 'queue'"):
+    with pytest.raises(SpecificationError, match="unknown workload 'queue'"):
         analyse([], "queue")
-    with pytest.raises(SpecificationError, match="assumptions about keys are for rw-register"):
+    with pytest.raises(SpecificationError, match="apply only to rw-register"):
         Isolation(sequential_keys=True)
 
 
@@ -229,17 +229,17 @@ MALFORMED = [
     (raw(None, None), "a tuple of micro-operations (f, key, value), not None"),
     (raw(("r",), ("r",)), "a triple (f, key, value), not 'r'"),
     (raw((("r", "x"),), (("r", "x"),)), "a triple (f, key, value), not ('r', 'x')"),
-    (raw((("cas", "x", 1),), (("cas", "x", 1),)), "there is no micro-operation 'cas': there are append and r"),
+    (raw((("cas", "x", 1),), (("cas", "x", 1),)), "unknown micro-operation 'cas': use append or r"),
     (raw((READ,), None), "its result must be its micro-operations with what they read, not None"),
     (raw((READ,), 3), "its result must be its micro-operations with what they read, not 3"),
     (raw((READ,), ()), "its result has 0 micro-operations and its argument 1"),
     (raw((READ,), (("r", "y", ()),)), "its argument has ('r', 'x', None) where its result has ('r', 'y', ())"),
     (raw((("append", "x", 1),), (("append", "x", 2),)), "its argument has ('append', 'x', 1) where its result has ('append', 'x', 2)"),
     (raw((READ,), (("r", "x", 4),)), "('r', 'x', 4) must have read a tuple, or None for an empty list"),
-    (raw((READ,), (("r", "x", ([],)),)), "not immutable"),
-    (raw((("append", "x", []),), (("append", "x", []),)), "not immutable"),
-    (raw((("append", [], 1),), None, Outcome.INFO), "not immutable"),
-    (raw((("w", "x", 1),), None, Outcome.FAIL), "there is no micro-operation 'w'"),
+    (raw((READ,), (("r", "x", ([],)),)), "mutable key or value"),
+    (raw((("append", "x", []),), (("append", "x", []),)), "mutable key or value"),
+    (raw((("append", [], 1),), None, Outcome.INFO), "mutable key or value"),
+    (raw((("w", "x", 1),), None, Outcome.FAIL), "unknown micro-operation 'w'"),
     (raw(7, None, Outcome.FAIL), "a tuple of micro-operations"),
 ]
 

@@ -239,7 +239,7 @@ def test_violated_assumptions_are_reported() -> None:
     assert anomaly.lines == (
         "x = None before x = 1: every key begins as None",
         "x = 1 before x = None: x was 1 in T1 and then None in T2, both of b",
-        "So these versions of x go in a circle, if keys are as was assumed.",
+        "So the assumptions about keys put these versions of x in a cycle.",
     )
     assert analysis.standing == ()
 

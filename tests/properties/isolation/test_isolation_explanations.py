@@ -106,7 +106,7 @@ def test_a_lost_append_cites_the_read_that_misses_it() -> None:
         "T1 (process 2, event 2): append 4 to x -> ok",
         "rw        T2 read x = [3], so T2 came before T1, which appended 4",
         "realtime  T1 ended (0.300 s) before T2 began (0.400 s)",
-        "So the order would be T2, T1 and then T2 again, which cannot be.",
+        "So the order would be T2, T1 and then T2 again, which is impossible.",
     )
 
 

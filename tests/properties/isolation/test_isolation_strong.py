@@ -9,8 +9,7 @@ from isolation_oracle import LEVELS, random_reads, transaction
 from visibility_oracle import holds
 
 from killpoint.properties.history import Operation
-from killpoint.properties.isolation import Isolation, analyse
-from killpoint.properties.isolation import commit_order as schedules
+from killpoint.properties.isolation import Isolation, analyse, commit_order
 from killpoint.properties.isolation.rw_register import Registers
 from killpoint.properties.isolation.strong import PARTIAL_ORDERS, SERIAL, SNAPSHOTS, strong_anomalies
 from killpoint.properties.isolation.weak import Commits
@@ -47,7 +46,7 @@ def test_a_proof_lists_its_premises_before_the_cycle() -> None:
         "rw  T1 read x as it was in the beginning, so T1 came before T2, which wrote it",
         "ww  T0 wrote y before T1 did: it came before T3, and T3 read y as T1 left it",
         "ww  T1 wrote y before T0 did: it came before T2, and T2 read y as T0 left it",
-        "So the order would be T0, T1 and then T0 again, which cannot be.",
+        "So the order would be T0, T1 and then T0 again, which is impossible.",
     )
     assert Isolation("strong-snapshot-isolation", "rw-register").judge(TWO_WRITERS).status is Status.VALID
 
@@ -123,11 +122,11 @@ def _elsewhere(told: Any) -> Any:
 def test_a_search_that_gives_up_says_which_level_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     history = replicated(random.Random(2), 300)
     assert Isolation("serializable", "rw-register").judge(history).status is Status.VALID
-    monkeypatch.setattr(schedules, "MIN_BUDGET", 1)
-    monkeypatch.setattr(schedules, "EVENTS_PER_TRANSACTION", 0)
+    monkeypatch.setattr(commit_order, "MIN_BUDGET", 1)
+    monkeypatch.setattr(commit_order, "EVENTS_PER_TRANSACTION", 0)
     verdict = Isolation("serializable", "rw-register").judge(history)
     assert verdict.status is Status.UNKNOWN
-    assert verdict.reason.startswith("nothing that it forbids was found, but the search")
+    assert verdict.reason.startswith("no violation was found, but the search")
     assert Isolation("repeatable-read", "rw-register").judge(history).status is Status.UNKNOWN
     assert Isolation("read-committed", "rw-register").judge(history).status is Status.VALID
     assert "serializable" in analyse(history, "rw-register").undecided

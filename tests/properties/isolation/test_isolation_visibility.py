@@ -12,8 +12,7 @@ from isolation_oracle import DATABASES, random_history, random_lists, random_rea
 from visibility_oracle import LEVELS, holds
 
 from killpoint.properties.history import Operation
-from killpoint.properties.isolation import Isolation, analyse
-from killpoint.properties.isolation import visibility as sights
+from killpoint.properties.isolation import Isolation, analyse, visibility
 from killpoint.properties.verdict import Status
 
 HISTORIES = effort(1_500, 40_000)
@@ -126,5 +125,5 @@ def test_a_lost_update_needs_no_second_update_of_the_same_version() -> None:
 
 def test_a_search_over_its_limit_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     history = replicated(1_000)
-    monkeypatch.setattr(sights, "MAX_TRANSACTIONS", 10)
+    monkeypatch.setattr(visibility, "MAX_TRANSACTIONS", 10)
     assert Isolation("parallel-snapshot-isolation", "rw-register").judge(history).status is Status.UNKNOWN

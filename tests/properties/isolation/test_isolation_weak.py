@@ -111,7 +111,7 @@ def test_the_explanation_of_a_causality_violation() -> None:
             "ww       T1 wrote x before T0 did: T4 read it as T0 left it, although T1 led to it (T1, T2 (event 20), T3 (event 30), T4: "
             "each read from the one before, or followed it in its process)"
         ),
-        "So the order would be T0, T1 and then T0 again, which cannot be.",
+        "So the order would be T0, T1 and then T0 again, which is impossible.",
         "Ruled out: causal-consistency, and all that is stronger.",
         "Still standing: serializable, strong-read-committed, read-atomic.",
     )

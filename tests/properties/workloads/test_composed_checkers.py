@@ -58,7 +58,7 @@ def test_a_composition_reports_violations_during_the_run() -> None:
 
 
 def test_compose_rejects_unsuitable_arguments() -> None:
-    with pytest.raises(SpecificationError, match="and this is none: Bank, a class"):
+    with pytest.raises(SpecificationError, match="not Bank, a class"):
         Compose(Bank)  # type: ignore[arg-type]
     with pytest.raises(SpecificationError, match="NoCrash looks at the events of a run"):
         Compose(NoCrash()).judge(BROKEN.operations)
@@ -67,13 +67,13 @@ def test_compose_rejects_unsuitable_arguments() -> None:
 def test_a_function_that_never_succeeds_was_not_tested() -> None:
     tale = Tale().did("c1", "read").did("c1", "read", None, None, FAIL).did("c1", "crash", None, None, INFO)
     assert valid(Stats(), tale).reason == "3 operations: read: 1 ok, 1 fail, 0 info; crash: 0 ok, 0 fail, 1 info"
-    said = "no write ever ended ok (0 ok, 1 fail, 0 info), so nobody saw it work"
+    said = "no write ever ended ok (0 ok, 1 fail, 0 info), so it was not tested"
     invalid(Stats(), tale.did("c2", "write", 1, None, FAIL), "never-ok", said)
 
 
 def test_a_compare_and_set_that_returned_false_did_not_succeed() -> None:
     tale = Tale().did("c1", "cas", (1, 2), False).did("c1", "cas", (1, 2), (1, 2), FAIL)
-    invalid(Stats(), tale, "never-ok", "no cas ever ended ok (0 ok, 2 fail, 0 info), so nobody saw it work")
+    invalid(Stats(), tale, "never-ok", "no cas ever ended ok (0 ok, 2 fail, 0 info), so it was not tested")
     valid(Stats(), tale.did("c2", "cas", (1, 2)))
 
 

@@ -80,7 +80,7 @@ def test_one_value_at_two_offsets() -> None:
 
 def test_an_acknowledged_but_unpolled_message_is_lost() -> None:
     tale = polls(polls(sent(*THREE), THREE[0]), THREE[2], process="c4")
-    evidence = invalid(LOG, tale, "lost-write", "polled by nobody, though 'c' in 'k' at offset 5 was")
+    evidence = invalid(LOG, tale, "lost-write", "never polled, though 'c' in 'k' at offset 5 was")
     assert evidence.operations == (1, 4), "who sent it, and who polled what came after it"
     valid(LOG, polls(polls(polls(sent(*THREE), THREE[0]), THREE[2], process="c4"), THREE[1], process="c3"))
 
@@ -162,7 +162,7 @@ def test_the_message_of_a_failed_send_may_be_skipped() -> None:
 
 
 def test_a_message_that_was_never_sent() -> None:
-    invalid(LOG, polls(sent((0, "a")), (0, "a"), (1, "x")), "unexpected", "which nobody had sent by then")
+    invalid(LOG, polls(sent((0, "a")), (0, "a"), (1, "x")), "unexpected", "which had not been sent by then")
     invalid(LOG, polls(Tale(), (0, "a")).did("p1", "send", ("k", "a"), 0), "unexpected", "by then")
 
 
@@ -250,7 +250,7 @@ def test_a_cycle_with_a_real_time_edge() -> None:
     # a completed before b began, c polled b's message, and a polled c's.
     sends: dict[str, tuple[str, int, Value]] = {"a": ("k", 0, "x"), "b": ("l", 0, "y"), "c": ("m", 0, "z")}
     polled: dict[str, tuple[str, int, Value]] = {"a": ("m", 0, "z"), "c": ("l", 0, "y")}
-    invalid(LOG, traders(sends, polled, "caAbBC"), "G1c-realtime", "would each have to come before the next, in a circle")
+    invalid(LOG, traders(sends, polled, "caAbBC"), "G1c-realtime", "would each have to come before the next, in a cycle")
 
 
 def test_a_cycle_with_a_process_edge() -> None:

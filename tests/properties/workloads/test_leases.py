@@ -14,11 +14,11 @@ def granted(process: str, begun: float, ended: float, result: Value = None, argu
 
 def test_one_holder_after_the_other() -> None:
     tale = granted("c2", 1.2, 1.4, tale=granted("c1", 0.1, 0.3))
-    assert valid(SHORT, tale).reason == "2 grants, no two surely at once"
+    assert valid(SHORT, tale).reason == "2 grants, no two known to overlap"
     handed = granted("c1", 0.1, 0.3).begin("c1", "release", at=0.5)
     valid(SHORT, granted("c2", 0.4, 0.6, tale=handed))
     nothing = Tale().did("c1", "acquire", None, 1, FAIL)
-    assert valid(SHORT, nothing).reason == "0 grants, no two surely at once"
+    assert valid(SHORT, nothing).reason == "0 grants, no two known to overlap"
 
 
 def test_two_holders_at_once() -> None:
@@ -83,13 +83,13 @@ def test_a_client_keeps_its_lease_under_a_new_process_name(function: str) -> Non
 
 
 def test_missing_lease_details_are_not_guessed() -> None:
-    unknown(Lease(), granted("c1", 0.1, 0.3), "none of 1 grant says how long (duration says that of all), and none has a token")
+    unknown(Lease(), granted("c1", 0.1, 0.3), "none of 1 grant says how long it lasts (set duration for all grants), and none has a token")
     unknown(Lease(), granted("c1", 0.1, 0.3, 5), "tokens rise and old ones are refused, but none of 1 grant says how long")
     unknown(SHORT, granted("c2", 0.0, 0.0, tale=granted("c1", 0.0, 0.0)), "as the history has no times")
-    with pytest.raises(SpecificationError, match="tokens and times are numbers"):
+    with pytest.raises(SpecificationError, match="tokens and times must be numbers"):
         SHORT.judge(granted("c1", 0.1, 0.3, (("token", (1, 2)),)).operations)
     for duration, bound in ((0.0, 0.0), (1.0, -1.0), (float("nan"), 0.0), (None, float("nan"))):
-        with pytest.raises(SpecificationError, match="a duration is more than 0 seconds"):
+        with pytest.raises(SpecificationError, match="duration must be more than 0 seconds"):
             Lease(duration, bound)
 
 

@@ -50,7 +50,7 @@ def test_a_counter_between_its_bounds() -> None:
     valid(CounterBounds(initial=1), Tale().did("c1", "inc").did("c1", "dec").did("c1", "read", None, 1))
     invalid(CounterBounds(), tale.did("c1", "read", None, 4), "below-bounds", "returned 4, and acknowledged operations make it at least 5")
     other = Tale().did("c1", "add", 5).begin("c2", "add", 3).did("c1", "read", None, 9)
-    invalid(CounterBounds(), other, "above-bounds", "returned 9, and all that had begun by then make it at most 8")
+    invalid(CounterBounds(), other, "above-bounds", "returned 9, and the operations invoked by then make it at most 8")
 
 
 def test_decrements_bound_a_counter_the_other_way() -> None:
@@ -87,18 +87,18 @@ def test_a_bank_that_keeps_its_money() -> None:
 def test_money_out_of_nothing() -> None:
     tale = Tale().did("c1", "read", None, ((0, 10), (1, 7))).begin("c2", "transfer", TRANSFER).did("c1", "read", None, ((0, 7), (1, 7)))
     evidence = invalid(Bank(), tale, "wrong-total", "shows a total of 14, and it must be 17")
-    invalid(Bank(), tale, "wrong-total", "c2's transfer (operation 1, outcome unknown) moved just the difference meanwhile")
+    invalid(Bank(), tale, "wrong-total", "c2's transfer (operation 1, outcome unknown) concurrently moved exactly the difference")
     assert evidence.operations == (1, 2)
     invalid(Bank(total=20), Tale().did("c1", "read", None, ((0, 10), (1, 7))), "wrong-total", "it must be 20")
 
 
 def test_balances_that_no_account_may_have() -> None:
     debts = Tale().did("c1", "read", None, ((0, 10), (1, -3)))
-    invalid(Bank(), debts, "negative-balance", "shows a balance below nothing: 1: -3")
+    invalid(Bank(), debts, "negative-balance", "shows a negative balance: 1: -3")
     valid(Bank(negative=True), debts)
     invalid(Bank(total=10), Tale().did("c1", "read", None, ((0, 10), (1, None))), "nil-balance", "shows no balance of 1")
     only = Bank(accounts=frozenset({0, 1}))
-    invalid(only, Tale().did("c1", "read", None, ((0, 10), (2, 3))), "unexpected-account", "shows an account that there is not: 2")
+    invalid(only, Tale().did("c1", "read", None, ((0, 10), (2, 3))), "unexpected-account", "shows an unknown account: 2")
     twice = Tale().did("c1", "read", None, ((0, 7), (1, 5), (0, 5)))
     invalid(Bank(total=10), twice, "repeated-account", "shows more than one balance of 0")
 
@@ -154,11 +154,11 @@ def test_forks_need_writes_that_happened_once() -> None:
     unknown(LongFork(), written("x", "x"), "'x' is written twice")
     forked = written("x", "y").did("c2", "txn", *read_of(x=1, y=None)).did("c3", "txn", *read_of(y=1, x=None))
     invalid(LongFork(), forked.did("c1", "txn", (("w", "x", 2),), None), "long-fork", "shows 'x' and not 'y'")
-    invalid(LongFork(), written("x", "x").did("c2", "txn", *read_of(x=7)), "unexpected", "shows 'x' = 7, which nobody had written by then")
+    invalid(LongFork(), written("x", "x").did("c2", "txn", *read_of(x=7)), "unexpected", "shows 'x' = 7, which had not been written")
     early = Tale().begin("c2", "txn", read_of(x=1)[0]).did("c1", "txn", (("w", "x", 1),)).end("c2", read_of(x=1)[1])
     unknown(LongFork(), early.did("c1", "txn", (("w", "x", 1),)), "'x' is written twice")
     valid(LongFork(), written("x").did("c1", "txn", (("w", "x", 2),), None, FAIL).did("c2", "txn", *read_of(x=1)))
-    invalid(LongFork(), written("x").did("c2", "txn", *read_of(x=2)), "unexpected", "shows 'x' = 2, which nobody had written by then")
+    invalid(LongFork(), written("x").did("c2", "txn", *read_of(x=2)), "unexpected", "shows 'x' = 2, which had not been written by then")
     valid(LongFork(), Tale().did("c1", "txn", (("w", "x", 1),), (("r", "x", 1),)).did("c2", "txn", *read_of(x=1)))
     failed = Tale().did("c1", "txn", (("w", "x", 1),), None, FAIL).did("c2", "txn", *read_of(x=1))
     invalid(LongFork(), failed, "aborted-read", "did not write")
@@ -206,7 +206,7 @@ def test_lost_duplicate_and_aborted_rows() -> None:
     failed = Tale().did("c1", "add", row(1, 10), None, FAIL).did("c2", "read", None, (row(1, 10),))
     invalid(Monotonic(), failed, "aborted-read", "did not add")
     valid(Monotonic(), Tale().did("c1", "add", row(1, 10), None, INFO).did("c2", "read", None, (row(1, 10),)))
-    with pytest.raises(SpecificationError, match="is no row"):
+    with pytest.raises(SpecificationError, match="is not a row"):
         Monotonic().judge(Tale().did("c1", "read", None, ("x",)).operations)
 
 
@@ -252,7 +252,7 @@ def test_writes_that_overlap_are_seen_in_any_order() -> None:
 def test_impossible_reads_and_histories_without_reads() -> None:
     unknown(CausalReverse(), Tale().did("c1", "write", 1), "nothing was ever read")
     invalid(CausalReverse(), Tale().did("c1", "write", 1, None, FAIL).did("c1", "read", None, (1,)), "aborted-read", "did not write")
-    invalid(CausalReverse(), Tale().did("c1", "read", None, (1,)).did("c1", "write", 1), "unexpected", "nobody had written by then")
+    invalid(CausalReverse(), Tale().did("c1", "read", None, (1,)).did("c1", "write", 1), "unexpected", "had not been written by then")
 
 
 def test_keys_are_checked_separately() -> None:

@@ -46,7 +46,7 @@ def test_an_element_whose_enqueue_failed() -> None:
 
 def test_an_element_that_comes_out_twice() -> None:
     tale = filled(1).did("c2", "dequeue", None, 1).did("c3", "dequeue", None, 1)
-    assert "1 element more than once, which is not held against the queue" in valid(TotalQueue(), tale).reason
+    assert "1 element more than once, which is allowed without exactly_once" in valid(TotalQueue(), tale).reason
     evidence = invalid(TotalQueue(exactly_once=True), tale, "duplicate", "element 1 came out 2 times, last with c3's dequeue")
     assert [line.split("(")[0].split()[1] for line in evidence.lines] == ["enqueue", "dequeue", "dequeue"]
 
@@ -225,5 +225,5 @@ def test_a_counter_that_was_read_before_the_last_operation_is_not_said_to_be_unr
 
 def test_a_low_counter_read_mentions_possible_decrements() -> None:
     tale = Tale().did("c1", "add", 5).did("c2", "add", -1, None, INFO).did("c1", "read", None, 1)
-    said = "returned 1, and acknowledged operations, less all that may have been taken away, make it at least 4"
+    said = "returned 1, and acknowledged operations, minus all possible decrements, make it at least 4"
     invalid(CounterBounds(), tale, "below-bounds", said)
