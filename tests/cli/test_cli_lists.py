@@ -158,12 +158,12 @@ def test_transactions_are_checked_at_an_isolation_level(killpoint: Killpoint) ->
     ended = killpoint("check", "h.edn", "--model", "list-append")
     assert ended.code == 1
     assert ended.out.splitlines() == [
-        "Isolation(strict-serializable, list-append) fails: G2-item: transactions missed one another's writes in a circle (write skew).",
+        "Isolation(strict-serializable, list-append) fails: G2-item: transactions missed one another's writes in a cycle (write skew).",
         "    T0 (process 0, line 1): append 1 to x, read y = None -> ok",
         "    T1 (process 1, line 2): append 1 to y, read x = None -> ok",
         "    rw  T0 read y = None, so T0 came before T1, which appended 1",
         "    rw  T1 read x = None, so T1 came before T0, which appended 1",
-        "    So the order would be T0, T1 and then T0 again, which cannot be.",
+        "    So the order would be T0, T1 and then T0 again, which is impossible.",
         "    Ruled out: repeatable-read, and all that is stronger.",
         "    Still standing: strong-snapshot-isolation.",
     ]
@@ -181,7 +181,7 @@ def test_several_models_and_their_parameters(killpoint: Killpoint) -> None:
     Path("h.edn").write_text(reads)
     ended = killpoint("check", "h.edn", "--model", "bank", "--model", "stats")
     assert ended.code == 1
-    found = "Bank: negative-balance: process 0's read (operation 0, ok) shows a balance below"
+    found = "Bank: negative-balance: process 0's read (operation 0, ok) shows a negative"
     assert ended.out.startswith(f"Compose(Bank, Stats) fails: {found}")
     assert "Stats is valid: 1 operation: read: 1 ok, 0 fail, 0 info" in ended.out
     ended = killpoint("check", "h.edn", "--model", "bank,stats", "--option", "negative=true", "--json")

@@ -69,7 +69,7 @@ def test_usage_and_folders(running, tmp_path):
     is_one_sentence(running.run("serve", "n9", "--detach"), "n9 is not a process folder")
     with pytest.raises(ServiceError, match="is in use by process"), locked(running.folder / "n1" / "lock"):
         pass
-    is_one_sentence(running.run("keys", "revoke", "registry", "--since", "yesterday"), "'yesterday' is no moment")
+    is_one_sentence(running.run("keys", "revoke", "registry", "--since", "yesterday"), "'yesterday' is not a time")
     is_one_sentence(running.run("verify", "no-such-request"), "no-such-request")
 
 

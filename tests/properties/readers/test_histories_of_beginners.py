@@ -203,9 +203,9 @@ def test_a_counter_has_the_functions_of_redis(tmp_path: Path) -> None:
 def test_what_a_workload_does_not_know_and_cannot_pass_over_is_refused(
     model: str, function: str, argument: object, tmp_path: Path
 ) -> None:
-    with pytest.raises(ReadError, match=f"{function} changes what they find"):
+    with pytest.raises(ReadError, match=f"{function} also changes the state"):
         judged(model, ("read", None, []), (function, argument, None), path=tmp_path / "h")
-    with pytest.raises(ReadError, match=f"{function} changes what they find"):
+    with pytest.raises(ReadError, match=f"{function} also changes the state"):
         judged(model, ("read", ["k", None], ["k", []]), (function, ["k", argument], None), path=tmp_path / "h")
 
 

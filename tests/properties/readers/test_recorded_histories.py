@@ -366,7 +366,7 @@ def test_transactions_are_held_to_a_level_of_isolation(tmp_path: Path) -> None:
     assert check(path, "rw-register", isolation="serializable").status is Status.INVALID
     assert check(path, "rw-register", isolation="strong-snapshot-isolation").status is Status.VALID
     path.write_bytes(TRANSACTIONS)
-    with pytest.raises(ReadError, match="rw-register: operation 0 of process 0: there is no micro-operation 'append'"):
+    with pytest.raises(ReadError, match="rw-register: operation 0 of process 0: unknown micro-operation 'append'"):
         check(path, "rw-register")
     with pytest.raises(UnknownModelError, match="no level of isolation 'high': choose one of strict-serializable, "):
         check(path, "list-append", isolation="high")

@@ -291,7 +291,7 @@ def test_parameters_of_a_workload(tmp_path: Path) -> None:
             check(path, "bank", options=options)
     with pytest.raises(UnknownModelError, match="there is no option 'total': register has initial; mutex has none"):
         check(path, "register,mutex", options={"total": "7"})
-    with pytest.raises(UnknownModelError, match=r"lease cannot have the option duration=-1: .* a duration is more than 0 seconds"):
+    with pytest.raises(UnknownModelError, match=r"lease cannot have the option duration=-1: .* duration must be more than 0 seconds"):
         check(path, "lease", options={"duration": "-1"})
     path.write_text(edn([(0, "read", "nil", "1"), (0, "write", "nil", "1")]).replace(":ok :f :write", ":info :f :write :error :timeout"))
     assert check(path, "unhandled-errors", options={"allowed": "timeout,other"}).status is Status.VALID
@@ -427,7 +427,7 @@ def test_accounts_that_there_are_not(tmp_path: Path) -> None:
 def test_what_changes_it_under_another_name_is_not_passed_over(tmp_path: Path, model: str, function: str) -> None:
     path = tmp_path / "history.edn"
     path.write_text(edn([(0, "add", "1", "1"), (0, function, "1", "1"), (0, "read", "nil", "2")]))
-    with pytest.raises(ReadError, match=f"{function} changes what they find"):
+    with pytest.raises(ReadError, match=f"{function} also changes the state"):
         check(path, model)
 
 
