@@ -61,7 +61,7 @@ class SequentiallyConsistent:
 
     Real time is ignored, so reads may be arbitrarily stale (Lamport 1979).
 
-    Evidence kinds: `no-order`, `never-written`.  Cost: close to that of linearizability on linearizable histories, and exponential in the
+    Evidence kinds: `no-order`, `never-written`.  Cost: similar to linearizability on linearizable histories, and exponential in the
     number of processes at worst.
 
     Args:

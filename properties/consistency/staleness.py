@@ -13,7 +13,7 @@ k-atomicity in polynomial time".  The check here has three steps:
 2. A linearizable key is k-atomic for every k.
 3. Other keys are searched with a register that remembers its last k values.  The verdict is `unknown` if the budget runs out.
 
-Both properties are local, so keys are checked separately.  Cost: that of linearizability, which is O(n log n) for unique values and a
+Both properties are local, so keys are checked separately.  Cost: as for linearizability, which is O(n log n) for unique values and a
 search otherwise.
 """
 
@@ -52,7 +52,7 @@ UNREAD = object()
 class BoundedStaleness:
     """Delta-atomicity: the history is linearizable if every read may be stale by a given number of seconds.
 
-    Evidence kind: `too-stale`.  Cost: that of checking linearizability.
+    Evidence kind: `too-stale`.  Cost: as for linearizability.
 
     Args:
         specification: The sequential specification.  Its `pure` method must identify the reads.
