@@ -1,4 +1,5 @@
-"""Statehouse: a transactional state daemon.  Records with versions, transactions, and the whole history, durable.
+"""Statehouse: a daemon that durably stores versioned records, with transactions and their full history.
 
-Read `engine` first: it is what the server talks to.  `records` and `transactions` are its pure parts, `storage` is what it keeps things in.
+Read `engine` first, which is the interface that the server uses.  `records` and `transactions` hold its logic without I/O.  `storage`
+defines how it persists data.
 """

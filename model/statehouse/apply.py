@@ -1,10 +1,10 @@
-"""The request `Apply`: a whole transaction at once, under an id that the client has chosen.
+"""The `Apply` request, which commits a whole transaction in one call under an id that the client chooses.
 
-It belongs to a service beside the public one, which only our own client knows.  So it need not be a message of Protocol Buffers: it is
-MessagePack, and its values are JSON text, as they are stored.  That takes a tenth of the time.
+Only Killpoint's client uses this request, so it need not be protobuf.  It is MessagePack, with values as JSON text in their stored form.
+That takes a tenth of the time.
 
-A value must be one that the public messages can hold as well, since others read it with them: numbers are doubles, and there is a limit to
-how deeply objects are nested.  Text in which neither is in question is recognised as such, everything else is looked at.
+Other clients read the values through the public messages, in which numbers are doubles and nesting is limited.  A quick check accepts
+values that are clearly within those limits.  All other values are checked in full.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ __all__ = ["PATH", "Change", "check_readable", "decode_apply", "encode_apply", "
 PATH = "/killpoint.statehouse.v1.Transactions/Apply"
 
 Change: TypeAlias = tuple[str, str, str, bytes | None]
-"""Namespace, agent id and key of a record, and its new value as JSON text; None for a delete."""
+"""A record's namespace, agent id and key, and its new value as JSON text or None for a delete."""
 
 _encode_text = msgspec.json.Encoder().encode
 _encode = msgspec.msgpack.Encoder().encode
@@ -38,24 +38,24 @@ _LONG_NUMBER = re.compile(rb"(?<![\d.])\d{16}")
 _WHOLE = 10**15
 
 _SURELY_READABLE = RESPONSE_LIMIT - 32 * MOST
-"""Bytes of a request whose values fit into a response in any case.  Protobuf adds less than 32 bytes to each value in an object."""
+"""Request size in bytes up to which every value fits into a response.  Protobuf adds less than 32 bytes to each value in an object."""
 
 _FLAT = 30
-"""Objects and lists that may lie within each other in any case."""
+"""A nesting depth of objects and lists that is always allowed."""
 
 
 def encode_text(value: dict[str, Any]) -> bytes:
-    """The JSON text of a value.
+    """Encode a value as JSON text.
 
     Raises:
-        MalformedError: it is no JSON object that others can read.
+        MalformedError: The value is not a JSON object that the public messages can hold.
     """
     try:
         text = _encode_text(value)
         if decode_value(text) == value and not _is_doubtful(value, text):
             return text
     except (TypeError, ValueError, OverflowError, RecursionError):
-        pass  # what is wrong is told below
+        pass  # `as_read` below raises the precise error
     return _encode_text(as_read(value))
 
 
@@ -85,10 +85,10 @@ def check_readable(txn_id: str, key: str, value: dict[str, Any], request_size: i
 
 
 def encode_apply(txn_id: str, changes: Sequence[Change]) -> bytes:
-    """The request for these changes.
+    """Encode an `Apply` request.
 
     Raises:
-        MalformedError: a name is no text that UTF-8 can hold.
+        MalformedError: A name cannot be encoded as UTF-8.
     """
     try:
         return _encode((txn_id, changes))
@@ -97,11 +97,11 @@ def encode_apply(txn_id: str, changes: Sequence[Change]) -> bytes:
 
 
 def decode_apply(data: bytes) -> tuple[str, list[Change]]:
-    """The id and the changes in a request.
+    """Decode an `Apply` request into its transaction id and its changes.
 
     Raises:
-        MalformedError: it is none, or a value is no JSON object that others can read.
-        TooLarge: there are too many changes, or one is too large for a response.
+        MalformedError: The request is invalid, or a value is not a JSON object that the public messages can hold.
+        TooLarge: There are too many changes, or one is too large for a response.
     """
     try:
         txn_id, changes = _decode(data)

@@ -1,22 +1,24 @@
-"""A client of Statehouse for programs on trio, with the names of the public one.
+"""A Statehouse client for trio, with the same method names as the public client.
+
+::
 
     client = Statehouse("localhost:50051")
     async with client.begin_transaction() as tx:
         await tx.write(agent_id="agent-1", key="memory", value={"fact": "..."})
     state = await client.get_state(agent_id="agent-1", key="memory")
 
-**Reconnecting.**  A call whose connection breaks, or on which nothing comes for `patience` seconds, is repeated on a new one until
-`timeout` seconds have passed; then it is a `ConnectionError`.  Reading may be repeated, and a commit is recognised by its transaction, so
-that nothing is applied twice.  A write is not repeated: its first copy may be under way still, and arrive after a later write of the same
-record.  So a transaction whose write was lost is over, and nothing of it is applied.
+**Reconnecting.**  If a connection breaks or is silent for `patience` seconds, the client retries the call on a new connection.  After
+`timeout` seconds it raises `ConnectionError`.  Reads are safe to retry.  So are commits, because the daemon recognizes the transaction id.
+Writes are not retried, because the first copy might arrive after a later write to the same record.  A lost write therefore ends its
+transaction, and nothing is applied.
 
-**When nobody can say** whether a transaction was committed, `commit` raises `UnknownOutcomeError`.  Call it again on the same transaction
-when the daemon is back: it returns the `commit_ts` of the first attempt, commits now, or raises `TransactionError`, which says that the
-transaction was not committed and never will be.  The daemon remembers its last 100,000 commits for this.  Until then the transaction
-takes no writes, and an error that ends its block does not abort it.
+**Unknown outcomes.**  If the client cannot learn whether a commit succeeded, `commit` raises `UnknownOutcomeError`.  Call `commit` again on
+the same transaction when the daemon is back.  It returns the `commit_ts` of the first attempt, commits now, or raises `TransactionError` if
+the transaction will never be committed.  The daemon remembers its last 100,000 commits for this purpose.  While the outcome is unknown, the
+transaction rejects writes, and an exception in its `async with` block does not abort it.
 
-**Fewer calls.**  `begin_transaction(staged=False)` keeps the writes here, and `commit` sends all of them in one call.  Such a transaction
-does not expire, and outlives a restart of the daemon.
+**Fewer calls.**  `begin_transaction(staged=False)` buffers the writes in the client, and `commit` sends them in one call.  Such a
+transaction does not expire, and survives a restart of the daemon.
 """
 
 from __future__ import annotations
@@ -49,15 +51,15 @@ __all__ = [
 ]
 
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
-"""Seconds between attempts to connect: each is twice the last."""
+"""Seconds between connection attempts.  The pause doubles after each attempt."""
 
 
 class StatehouseError(Exception):
-    """The daemon refused a call, or could not be asked."""
+    """The daemon rejected a call, or could not be reached."""
 
 
 class TransactionError(StatehouseError):
-    """A transaction cannot go on.  Of one that could not be committed nothing was applied."""
+    """The transaction cannot continue.  If `commit` raises this error, nothing was applied."""
 
 
 class ConnectionError(StatehouseError):  # noqa: A001  # the public client's name
@@ -65,12 +67,12 @@ class ConnectionError(StatehouseError):  # noqa: A001  # the public client's nam
 
 
 class UnknownOutcomeError(ConnectionError):
-    """Nobody can say whether a transaction was committed; `commit` can be called again."""
+    """It is unknown whether the transaction was committed.  Call `commit` again to find out."""
 
 
 @dataclass(frozen=True, slots=True)
 class StateResult:
-    """A record: `value` is None if it does not exist.  `key` is given by scans only."""
+    """The state of a record.  `value` is None if the record does not exist.  Only `scan_prefix` sets `key`."""
 
     value: dict[str, Any] | None
     version: int
@@ -81,7 +83,7 @@ class StateResult:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """A write, or a delete if there is no value."""
+    """One change in a replayed transaction.  `value` is None for a delete."""
 
     key: str
     value: dict[str, Any] | None
@@ -90,7 +92,7 @@ class Operation:
 
 @dataclass(frozen=True, slots=True)
 class ReplayEvent:
-    """A committed transaction, as one agent sees it."""
+    """A committed transaction, with only the changes to one agent's records."""
 
     txn_id: str
     commit_ts: int
@@ -101,7 +103,16 @@ A = TypeVar("A")
 
 
 class Statehouse:
-    """A client; several tasks may use it at once.  Times are in seconds."""
+    """A client of the Statehouse daemon.  Several tasks may use it at once.
+
+    A call raises `ConnectionError` if the daemon does not answer in time, and `StatehouseError` if the daemon rejects it.
+
+    Args:
+        url: The daemon's address, as `host:port`.
+        namespace: The namespace for calls that do not give one.
+        timeout: Seconds for which a call is retried.
+        patience: Seconds to wait for a response before retrying on a new connection.
+    """
 
     def __init__(self, url: str = "localhost:50051", namespace: str = "default", *, timeout: float = 10.0, patience: float = 2.0) -> None:
         self._host, self._port = split_address(url)
@@ -115,33 +126,39 @@ class Statehouse:
         self._prefix = ""
         self._numbers = count(1)
 
-    # -- what can be asked ----------------------------------------------------------------------------
+    # -- requests -------------------------------------------------------------------------------------
 
     async def health(self) -> str:
-        """`ok`."""
+        """Return the daemon's status, which is `ok` whenever it answers."""
         return (await self._call("Health", m.Empty(), m.HealthResponse)).status
 
     async def version(self) -> tuple[str, str]:
-        """The daemon's version and commit."""
+        """Return the daemon's version and Git commit."""
         answer = await self._call("Version", m.Empty(), m.VersionResponse)
         return answer.version, answer.git_sha
 
     def begin_transaction(self, timeout_ms: int | None = None, namespace: str | None = None, *, staged: bool = True) -> Transaction:
-        """A transaction, for use in `async with`.  With `staged` its writes lie on the server until the commit, which is what times out."""
+        """Create a transaction, normally for use in `async with`.
+
+        Args:
+            timeout_ms: Milliseconds until a staged transaction expires.  The default is the daemon's setting.
+            namespace: The namespace of the writes.  The default is the client's.
+            staged: Send each write to the daemon at once.  If False, send all writes with the commit.
+        """
         return Transaction(self, timeout_ms, namespace or self._namespace, staged=staged)
 
     async def _new_id(self) -> str:
-        """An id for a transaction that is sent as a whole: one that the daemon gave once, and a number."""
+        """Return a unique id for an unstaged transaction: a prefix that the daemon issued once, plus a counter."""
         if not self._prefix:
             self._prefix = (await self._call("BeginTransaction", m.BeginRequest(1), m.BeginResponse, TransactionError)).txn_id
         return f"{self._prefix}.{next(self._numbers)}"
 
     async def get_state(self, agent_id: str, key: str, namespace: str | None = None) -> StateResult:
-        """A record as it is now."""
+        """Return the current state of a record.  A record that was never written has version 0."""
         return await self._read("GetState", m.ReadRequest(namespace or self._namespace, agent_id, key))
 
     async def get_state_at_version(self, agent_id: str, key: str, version: int, namespace: str | None = None) -> StateResult:
-        """A record as it was at a version."""
+        """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written."""
         return await self._read("GetStateAtVersion", m.ReadRequest(namespace or self._namespace, agent_id, key, version))
 
     async def _read(self, method: str, request: m.ReadRequest) -> StateResult:
@@ -149,20 +166,21 @@ class Statehouse:
         return StateResult(answer.value, answer.version, answer.commit_ts, answer.exists)
 
     async def list_keys(self, agent_id: str, namespace: str | None = None) -> list[str]:
-        """The keys of an agent's records."""
+        """Return the sorted keys of an agent's existing records."""
         return (await self._call("ListKeys", m.ScanRequest(namespace or self._namespace, agent_id), m.KeysResponse)).keys
 
     async def scan_prefix(self, agent_id: str, prefix: str, namespace: str | None = None) -> list[StateResult]:
-        """An agent's records whose keys begin with `prefix`."""
+        """Return an agent's existing records whose keys start with `prefix`, sorted by key."""
         answer = await self._call("ScanPrefix", m.ScanRequest(namespace or self._namespace, agent_id, prefix), m.ScanResponse)
         return [StateResult(found.value or {}, found.version, found.commit_ts, exists=True, key=found.key) for found in answer.entries]
 
     async def replay(
         self, agent_id: str, start_ts: int | None = None, end_ts: int | None = None, namespace: str | None = None
     ) -> AsyncGenerator[ReplayEvent, None]:
-        """An agent's committed transactions in order; both ends are included.
+        """Yield an agent's committed transactions in order, from `start_ts` to `end_ts` inclusive.
 
-        If the connection breaks, the rest comes over a new one.  A commit is one event, however many messages it takes.
+        If the connection breaks, the replay resumes on a new one.  Each commit is one event, even if the daemon sends it in several
+        messages.
         """
         attempts = _Attempts(self)
         while True:
@@ -193,15 +211,15 @@ class Statehouse:
     async def _call(
         self, method: str, request: object, answer: type[A], error_type: type[StatehouseError] = StatehouseError, *, repeat: bool = True
     ) -> A:
-        """Ask as `_ask` does, with a message for a message."""
+        """Encode `request`, send it with `_ask`, and decode the response as the type `answer`."""
         return m.decode(answer, await self._ask(self._block(method), _encode(request), error_type, repeat=repeat))
 
     async def _ask(self, block: bytes, data: bytes, error_type: type[StatehouseError], *, repeat: bool = True) -> bytes:
-        """Ask until there is an answer; with `repeat` off, until the request has been sent once.
+        """Send a request and return the response, retrying after connection failures.  If `repeat` is False, send it at most once.
 
         Raises:
-            error_type: the daemon refuses.
-            ConnectionError: there was no answer in time.
+            error_type: The daemon rejected the request.
+            ConnectionError: No response arrived in time.
         """
         attempts = _Attempts(self)
         while True:
@@ -234,11 +252,11 @@ class Statehouse:
         return block
 
     async def _connect(self, attempts: _Attempts) -> Channel:
-        """A new connection.
+        """Open a new connection.
 
         Raises:
-            LostError: it takes too long.
-            OSError: nobody listens there.
+            LostError: Connecting timed out.
+            OSError: The connection failed.
         """
         attempts.fresh = True
         with trio.CancelScope(deadline=attempts.deadline):
@@ -246,7 +264,7 @@ class Statehouse:
         raise LostError("nothing came")
 
     async def disconnect(self) -> None:
-        """Close all connections that are not in use; the next call makes a new one."""
+        """Close all idle connections.  The next call reconnects."""
         while self._idle:
             self._idle.pop().close()
 
@@ -255,18 +273,18 @@ class Statehouse:
         await self.disconnect()
 
     async def __aenter__(self) -> Self:
-        """The client itself, closed at the end of the block."""
+        """Return the client, which is closed at the end of the block."""
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        """Close it."""
+        """Close the client."""
         await self.close()
 
 
 class _Watch:
-    """Breaks off calls that take too long.
+    """A watchdog that aborts calls at their deadlines.
 
-    A cancel scope for each call would cost as much as the rest of it.  Here one task looks after all of them, as long as there are any.
+    A cancel scope per call would double the cost of a call.  Instead, one task watches all deadlines, and exits when none is left.
     """
 
     def __init__(self) -> None:
@@ -274,7 +292,7 @@ class _Watch:
         self._sleep: trio.CancelScope | None = None
 
     def begin(self, channel: Channel, deadline: float) -> None:
-        """A call begins, which may take until then."""
+        """Start watching the call on `channel`, which must end by `deadline`."""
         self._deadlines[channel] = deadline
         if self._sleep is None:
             self._sleep = trio.CancelScope(deadline=deadline)
@@ -283,7 +301,7 @@ class _Watch:
             self._sleep.deadline = deadline
 
     def end(self, channel: Channel) -> None:
-        """It has ended."""
+        """Stop watching the call on `channel`."""
         del self._deadlines[channel]
 
     async def _look_after(self) -> None:
@@ -302,25 +320,27 @@ class _Watch:
 
 
 class _Attempts:
-    """How long a call has been tried, and how often."""
+    """The retry state of one call: its deadlines and its backoff."""
 
     __slots__ = ("_client", "_pause", "_until", "deadline", "fresh")
 
     def __init__(self, client: Statehouse) -> None:
         now = trio.current_time()
         self.fresh = False
-        """Whether the last attempt had a connection of its own."""
+        """Whether the last attempt opened a new connection."""
         self._client = client
         self._until = now + client._timeout
         self._pause = FIRST_PAUSE
         self.deadline = min(now + client._patience, self._until)
-        """When the next attempt has taken too long."""
+        """The deadline of the next attempt."""
 
     async def pause(self, why: str) -> None:
-        """Wait before the next attempt; a connection that had been idle may have ended long ago, and tells nothing of the daemon.
+        """Close idle connections, and back off before the next attempt.
+
+        Do not wait if the failed attempt reused an idle connection, which may have been closed long ago.
 
         Raises:
-            ConnectionError: there is no time for another.
+            ConnectionError: No time is left for another attempt.
         """
         client = self._client
         await client.disconnect()
@@ -341,13 +361,16 @@ def _encode(request: object) -> bytes:
 
 
 class Transaction:
-    """A transaction, seen by nobody until it is committed, which the end of its block does."""
+    """A transaction, whose writes are invisible until it is committed.
+
+    Create one with `Statehouse.begin_transaction`.  An `async with` block commits it on success and aborts it on an exception.
+    """
 
     def __init__(self, client: Statehouse, timeout_ms: int | None, namespace: str, *, staged: bool) -> None:
         self.txn_id = ""
-        """Its id; empty until it has begun."""
+        """The transaction id, or an empty string before `begin`."""
         self.commit_ts: int | None = None
-        """The result, once it is committed."""
+        """The commit number, or None until the transaction is committed."""
         self._client = client
         self._timeout_ms = timeout_ms
         self._namespace = namespace
@@ -355,10 +378,10 @@ class Transaction:
         self._changes: list[Change] = []
         self._over = ""
         self._unknown = False
-        """Whether it may have been committed."""
+        """Whether the outcome of a commit is unknown."""
 
     async def begin(self) -> str:
-        """Begin now instead of with the first write; returns the id."""
+        """Begin the transaction and return its id.  The first write does this implicitly."""
         if self._over:
             raise TransactionError(f"the transaction is already over: {self._over}")
         if not self.txn_id and self._staged:
@@ -369,16 +392,16 @@ class Transaction:
         return self.txn_id
 
     async def write(self, agent_id: str, key: str, value: Mapping[str, Any]) -> None:
-        """Stage a value, a JSON object.
+        """Stage a write of `value`, which must be a JSON object.
 
         Raises:
-            TransactionError: the transaction is unknown, expired or over.
-            ConnectionError: nobody knows whether it arrived, so the transaction is over; nothing of it is applied.
+            TransactionError: The transaction is unknown, expired or finished.
+            ConnectionError: The write may not have arrived.  The transaction is finished, and nothing is applied.
         """
         await self._change("Write", agent_id, key, value if type(value) is dict else dict(value))
 
     async def delete(self, agent_id: str, key: str) -> None:
-        """Stage a delete; raises what `write` raises."""
+        """Stage the deletion of a record.  Raises the same errors as `write`."""
         await self._change("Delete", agent_id, key, None)
 
     async def _change(self, method: str, agent_id: str, key: str, value: dict[str, Any] | None) -> None:
@@ -400,15 +423,18 @@ class Transaction:
             raise
 
     async def commit(self) -> int:
-        """Apply all of it; returns its `commit_ts`.
+        """Apply all writes atomically.
+
+        Returns:
+            The transaction's `commit_ts`.
 
         Raises:
-            TransactionError: nothing of it was applied, nor will be.
-            UnknownOutcomeError: nobody can say; call this again.
+            TransactionError: Nothing was applied, and nothing will be.
+            UnknownOutcomeError: The commit may have succeeded.  Call `commit` again to find out.
         """
         try:
             commit_ts = await self._commit()
-        except BaseException as error:  # a cancelled one may have been committed, too
+        except BaseException as error:  # a cancelled commit may also have succeeded
             self._unknown = not isinstance(error, StatehouseError) or isinstance(error, UnknownOutcomeError)
             raise
         self._unknown = False
@@ -437,10 +463,10 @@ class Transaction:
             raise TransactionError(str(error)) from None
 
     async def _refused(self, error: TransactionError) -> int:
-        """What it means that a commit was refused; returns the `commit_ts` if that was because an earlier attempt had gone well."""
+        """Handle a rejected commit.  Return the `commit_ts` if an earlier attempt succeeded, and raise otherwise."""
         kind, commit_ts = _kind(error)
         if kind == "STORAGE_ERROR" and self._staged:
-            # The transaction is open still, and an earlier copy of the request may be under way: so it is ended before it is called failed.
+            # The transaction is still open, and an earlier copy of the request may be in flight.  Abort it before reporting a failure.
             try:
                 await self._client._call("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
             except ConnectionError as lost:
@@ -457,11 +483,11 @@ class Transaction:
         raise error
 
     async def abort(self) -> None:
-        """Give it up; may be repeated.
+        """Discard the transaction's writes.  Calling this twice is harmless.
 
         Raises:
-            TransactionError: it is committed, or the daemon does not know it.
-            UnknownOutcomeError: it may be committed; only `commit` can tell.
+            TransactionError: The transaction is committed, or the daemon does not know it.
+            UnknownOutcomeError: The transaction may be committed.  Call `commit` to find out.
         """
         if self.commit_ts is not None:
             raise TransactionError("the transaction is already committed, so it cannot be aborted")
@@ -481,14 +507,15 @@ class Transaction:
         self._over = "it was aborted"
 
     async def __aenter__(self) -> Self:
-        """The transaction, begun."""
+        """Begin the transaction and return it."""
         await self.begin()
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        """Commit, or abort after an error; the error is what matters then, and what cannot be aborted expires.
+        """Commit, or abort if the block raised an exception.
 
-        What may have been committed is not aborted, so that `commit` can be called again.
+        A failure to abort is ignored, because the transaction will expire.  A transaction with an unknown outcome is not aborted, so that
+        `commit` can be called again.
         """
         if kind is None:
             if not self._over:
@@ -500,7 +527,7 @@ class Transaction:
 
 
 def _kind(error: StatehouseError) -> tuple[str, int]:
-    """Which error the daemon means, and the `commit_ts` that it tells with it, or 0."""
+    """Return the error kind from the daemon's trailers, and the accompanying `commit_ts` or 0."""
     cause = error.__cause__
     fields = cause.fields if isinstance(cause, RpcError) else {}
     return fields.get(m.ERROR, ""), int(fields.get(m.COMMIT_TS, 0))

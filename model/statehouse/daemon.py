@@ -1,8 +1,10 @@
-"""The daemon `statehoused`: an engine and its server, from start to end.
+"""The `statehoused` daemon, which runs an engine and its server.
 
-`live` is the program; it runs in a simulated host as well, where nobody sends signals.  `main` is the command: settings come from the
-environment, what happens is told on standard error, SIGTERM and SIGINT end it in good order.  Exit codes: 0 good, 1 it failed while it ran,
-3 it cannot run with these settings or this directory.  `--supervise` runs it as a process of its own and begins it again whenever it ends.
+`live` is the daemon's body, and also runs in a simulated host.  `main` is the command.  It reads settings from the environment, logs to
+standard error, and shuts down cleanly on SIGTERM or SIGINT.  `--supervise` runs the daemon as a child process and restarts it whenever it
+exits.
+
+Exit codes: 0 for a clean shutdown, 1 for a failure while running, 3 for unusable settings or an unusable directory.
 """
 
 from __future__ import annotations
@@ -42,14 +44,22 @@ async def live(
     portion: int = CHUNK,
     service_type: type[Service] = Service,
 ) -> None:
-    """Recover the state, then serve it until `stop`.  `ready` is told the address as soon as clients can connect.
+    """Recover the state, then serve it until `stop` is set.
 
-    `portion` is how many bytes of a replay are sent at once.
+    Args:
+        settings: The daemon's settings.
+        log: Called with each log line.
+        stop: An event that starts a clean shutdown.
+        ready: Called with the listening address once clients can connect.
+        build: The version that the daemon reports.
+        engine_type: The engine class, which planted bugs replace.
+        portion: Bytes of a replay to send at once.
+        service_type: The service class, which planted bugs replace.
 
     Raises:
-        DirectoryError, DamageError: the state cannot be used.
-        AddressError: nobody can listen there.
-        Exception: whatever a defect of the engine has raised while it wrote.
+        DirectoryError, DamageError: The data directory is unusable or damaged.
+        AddressError: The daemon cannot listen on the address.
+        Exception: An unexpected exception that the engine raised while writing.
     """
     engine = await engine_type.open(settings, log=log)
     try:
@@ -69,7 +79,7 @@ async def live(
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command; returns the exit code."""
+    """Run the command and return its exit code."""
     parser = argparse.ArgumentParser(
         prog="statehoused",
         description="A transactional state daemon.",
@@ -145,7 +155,7 @@ async def _stop_on_signal(stop: trio.Event, *, task_status: trio.TaskStatus[None
 
 
 async def _stop_when_alone(stop: trio.Event) -> None:
-    """End with the supervisor: the next one could not use the directory otherwise."""
+    """Stop when the supervisor closes standard input.  An orphaned daemon would keep the directory locked against its successor."""
     async with trio.lowlevel.FdStream(os.dup(0)) as parent:
         with suppress(trio.BrokenResourceError):
             while await parent.receive_some():
@@ -155,7 +165,7 @@ async def _stop_when_alone(stop: trio.Event) -> None:
 
 
 def _notify(_: str) -> None:
-    """Tell systemd that clients can connect (`Type=notify`)."""
+    """Notify systemd that clients can connect (`Type=notify`)."""
     path = os.environ.get("NOTIFY_SOCKET", "")
     if path.startswith(("/", "@")):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified, suppress(OSError):
@@ -163,7 +173,7 @@ def _notify(_: str) -> None:
 
 
 def _log(line: str) -> None:
-    print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # a daemon's log, which has its times from systemd
+    print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
 
 
 def _build() -> str:

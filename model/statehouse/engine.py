@@ -1,22 +1,21 @@
-"""The engine: transactions in, durable state out.  The server talks to this and to nothing behind it.
+"""The engine, which turns transactions into durable state.  The server uses only this interface.
 
-**Committing.**  Commits that come at the same time share one write and one fsync.  One task writes for all that have come; who comes
-meanwhile waits for its next turn.  Clients that were answered together tend to come back one after the other, and the first would be
-written alone while the others wait: so it waits for them, for a tenth of the time that a write takes.  A transaction becomes visible when
-it is durable, and is then answered.  Nobody needs a task to wait for that: who commits gives a function that is told.
+**Group commit.**  Concurrent commits share one write and one fsync.  A single writer task writes all queued commits, and later ones wait
+for the next batch.  Clients that were answered together tend to return one after another.  So the writer waits for them, for up to a tenth
+of the last write's duration.  A transaction becomes visible once it is durable, and is acknowledged after that.  The result goes to a
+callback, so a waiting commit needs no task.
 
-**Blocking.**  Files are written in a thread, as an fsync takes milliseconds and readers need not wait for it.  Where the last write took
-less than a fifth of one a thread would take longer, and where it took next to nothing, so would a turn of the task: on a disk in memory,
-without fsync, and on a simulated host, whose disk takes no time.  A commit is written at once then, and also if nobody else is there who
-could be kept waiting.
+**Blocking.**  Files are normally written in a thread, because an fsync takes milliseconds and readers should not wait for it.  If the last
+write took less than 0.2 ms, the writer task skips the thread, which would be slower.  If it took almost no time, the caller writes directly
+and skips the task too.  That happens on a RAM disk, without fsync, and on a simulated host.  The caller also writes directly if no other
+client could be kept waiting.
 
-**Snapshots** are written after every so many commits, by a task of their own.  Commits wait only while the log is cut.
+**Snapshots** are written by a separate task, every `snapshot_interval` commits.  Commits wait only while the log is truncated.
 
-**Defects.**  An exception that nobody expects, in the task that writes or in that of a snapshot, may leave the state in memory half
-changed.  So nothing is committed any more, everybody who waits is told, and whoever runs the engine is to end; the next start goes on with
-what is on the disk.
+**Defects.**  An unexpected exception in the writer or snapshot task may leave the in-memory state half updated.  The engine then stops
+committing and fails all waiting commits.  Its owner must exit, and the next start recovers from disk.
 
-Each rule is a small method: planted bugs override one.
+Each rule is a small method, so that a planted bug can override it.
 """
 
 from __future__ import annotations
@@ -74,23 +73,23 @@ __all__ = [
 ]
 
 IN_PLACE = 0.0002
-"""Seconds that a write may take without a thread."""
+"""Skip the worker thread if the last write took less than this many seconds."""
 
 ALONE = 0.05
-"""The same for a client that is alone."""
+"""Write directly for a sole client if the last write took less than this many seconds."""
 
 LARGE = 1000
-"""Records that commits may write together without a thread."""
+"""A batch with at least this many records is always written in a thread."""
 
 MAX_TIMEOUT = 10 * 365 * 86400.0
 
 
 Told = Callable[[int | Exception], None]
-"""Is told what has become of a commit: its `commit_ts`, or why there is none."""
+"""A callback that receives the result of a commit: its `commit_ts` or an exception."""
 
 
 class _Waiting:
-    """A commit that is not decided."""
+    """A commit that awaits its result."""
 
     __slots__ = ("staged", "told", "whole")
 
@@ -101,16 +100,13 @@ class _Waiting:
 
 
 class Engine:
-    """The state of one data directory.  Made by `open`.
-
-    `commit_ts` is that of the latest transaction.
-    """
+    """The state of one data directory, and the transactions on it.  Create one with `open`."""
 
     recovery_type = Recovery
     log_type = EventLog
     transactions_type = Transactions
     at_once = 0.00005
-    """Seconds that a write may take while whoever commits waits for it."""
+    """Write directly in the caller if the last write took less than this many seconds."""
 
     def __init__(self, settings: Settings, log: Callable[[str], None]) -> None:
         self.settings = settings
@@ -119,24 +115,24 @@ class Engine:
         self._records = Records()
         self._queue: list[_Waiting] = []
         self._batch: list[_Waiting] = []
-        """What is being written."""
+        """The commits that are being written."""
         self._expected = 1
         self._duration = 0.0 if settings.use_memory else 1.0
-        """Seconds that the last write took; the first one is given to a thread."""
+        """Seconds that the last write took.  The initial value sends the first disk write to a thread."""
         self._gathered: trio.Event | None = None
         self._turn: trio.Event | None = None
-        """What the task that writes waits for; None as long as there is none."""
+        """The event that wakes the writer task, or None before that task exists."""
         self._flushing = False
         self._other: Task | None = None
-        """A task that wants to write something else than a commit."""
+        """A task that waits for exclusive access to the storage, to compact or close it."""
         self.is_alone: Callable[[], bool] = lambda: False
-        """Says whether nobody would be kept waiting while one commit is written; whoever serves clients knows."""
+        """Returns True if a blocking write would delay no other client.  The server sets it."""
         self.defect: Exception | None = None
-        """Why nothing is committed any more, if an exception came where none may."""
+        """The unexpected exception that stopped all commits, if any."""
         self.on_defect: Callable[[], None] | None = None
-        """Is called then, by whoever runs the engine and raises `defect` in the end.  Without it the exception ends all of trio's run."""
+        """Called after a defect.  The engine's owner sets it, and must then raise `defect`.  If it is None, a defect ends the trio run."""
         self._refusal = ""
-        """Why no commit is begun any more, although the engine was not closed."""
+        """The reason why an open engine rejects commits, or an empty string."""
         self._closed = False
         self._ended = False
         self._names = count(1)
@@ -152,22 +148,22 @@ class Engine:
             self._lock = DirectoryLock(self._directory, settings.storage)
             self._snapshots = Snapshots(self._directory)
             self._storage = self.make_storage()
-            if settings.fsync_on_commit:  # else it would be ahead of what is durable
+            if settings.fsync_on_commit:  # without fsync, the mark could be ahead of the durable data
                 self._mark = CommitMark(self._directory)
 
-    # ---- life
+    # ---- opening and closing
 
     @classmethod
     async def open(cls, settings: Settings, *, log: Callable[[str], None]) -> Self:
-        """Recover the state of a data directory.  `log` is told each phase with its time, and each repair.
+        """Recover the state of a data directory and return its engine.  `log` receives each phase with its duration, and each repair.
 
         Raises:
-            DirectoryError: the directory cannot be used.
-            DamageError: committed transactions may be missing.
+            DirectoryError: The directory cannot be used.
+            DamageError: Committed transactions may be missing.
         """
         engine = cls(settings, log)
         began = time.monotonic()
-        lines: list[str] = []  # a thread has no business with the caller's function
+        lines: list[str] = []  # buffered, because `log` must not be called from a thread
         try:
             await engine.blocking(engine._recover, lines.append)
         except OSError as error:
@@ -192,15 +188,15 @@ class Engine:
         recovery.tell_repairs()
 
     def make_storage(self) -> Storage:
-        """The storage that the settings ask for."""
+        """Create the storage that the settings select."""
         if self.settings.storage == "sqlite":
             return _sqlite_storage()(self._directory, synced=self.settings.fsync_on_commit)
         return self.log_type(self._directory, synced=self.settings.fsync_on_commit)
 
     async def close(self) -> None:
-        """Let commits and a snapshot that are under way end, then free the directory.  Open transactions are lost.
+        """Wait for running commits and any snapshot, then unlock the directory.  Open transactions are lost.
 
-        It ends also if the task that writes is dead: then nothing is under way.
+        This also returns if the writer task has died.
         """
         if self._closed:
             return
@@ -224,19 +220,19 @@ class Engine:
 
     @property
     def commit_ts(self) -> int:
-        """That of the latest committed transaction; 0 if there is none."""
+        """The number of the latest committed transaction, or 0 if there is none."""
         return self._records.commit_ts
 
     # ---- transactions
 
     def begin(self, timeout_ms: int | None = None, txn_id: str | None = None) -> str:
-        """Begin a transaction, and return its id.
+        """Begin a transaction and return its id.
 
-        A client that cannot know whether an answer was lost chooses the id itself; to begin a transaction again changes nothing.
+        A client may choose `txn_id` to make retries safe, because beginning an open transaction again has no effect.
 
         Raises:
-            Finished: the id is that of a transaction that has ended.
-            UnknownOutcomeError: nobody can say whether that was committed.
+            Finished: The transaction with this id has ended.
+            UnknownOutcomeError: The transaction with this id may have been committed.
         """
         txn_id = txn_id or f"{self._prefix}-{next(self._names)}"
         timeout = (self.settings.tx_timeout_ms if timeout_ms is None else timeout_ms) / 1000
@@ -244,12 +240,12 @@ class Engine:
         return txn_id
 
     def write(self, txn: str, record: RecordKey, value: dict[str, Any]) -> None:
-        """Stage a value; the last write of a record counts.
+        """Stage a write.  It replaces any earlier write to the record in this transaction.
 
         Raises:
-            TransactionError: the transaction is unknown, expired or finished.
-            UnknownOutcomeError: it may have been committed already.
-            InvalidValueError: the value is no JSON object.
+            TransactionError: The transaction is unknown, expired or finished.
+            UnknownOutcomeError: The transaction may already be committed.
+            InvalidValueError: The value is not a JSON object.
         """
         self._transactions.write(txn, _named(record), encode_value(value), trio.current_time())
 
@@ -257,29 +253,29 @@ class Engine:
         """Stage a delete.
 
         Raises:
-            TransactionError: as `write`.
+            TransactionError: The transaction is unknown, expired or finished.
         """
         self._transactions.write(txn, _named(record), None, trio.current_time())
 
     def abort(self, txn: str) -> None:
-        """Forget a transaction's writes; may be repeated.
+        """Discard a transaction's writes.  Calling this twice is harmless.
 
         Raises:
-            TransactionError: it is unknown, or committed.
-            UnknownOutcomeError: it may be, and only committing it again will tell.
+            TransactionError: The transaction is unknown or committed.
+            UnknownOutcomeError: The transaction may be committed.  Commit it again to find out.
         """
         self._transactions.abort(txn, trio.current_time())
 
     async def commit(self, txn: str) -> int:
-        """Apply all writes of a transaction, and return its `commit_ts` once that is durable.
+        """Apply all writes of a transaction, and return its `commit_ts` once they are durable.
 
-        After a StorageError the transaction is still open: commit it again, or abort it.  If this is cancelled, the commit may go on.
+        The commit may still complete if this call is cancelled.
 
         Raises:
-            AlreadyCommitted: it was committed before.
-            TransactionError: it is unknown, expired or finished.
-            StorageError: it could not be written.
-            UnknownOutcomeError: it may have been, now or before; what became of it is known when this was called again.
+            AlreadyCommitted: The transaction was committed earlier.
+            TransactionError: The transaction is unknown, expired or finished.
+            StorageError: The write failed.  The transaction is still open, so commit it again or abort it.
+            UnknownOutcomeError: This attempt or an earlier one may have succeeded.  Commit again to find out.
         """
         decided = trio.Event()
         results: list[int | Exception] = []
@@ -301,21 +297,22 @@ class Engine:
         return results[0]
 
     def submit(self, txn: str, told: Told) -> _Waiting:
-        """Begin to commit, as `commit` does, and tell what has become of it, perhaps before this returns.
+        """Start a commit, and pass its result to the callback `told`, possibly before returning.
 
         Raises:
-            TransactionError, StorageError: it was not even begun.
+            TransactionError, StorageError: The commit was not started.
         """
         staged = self._transactions.open(txn, trio.current_time())
         return self._submit(_Waiting(staged, told, whole=False))
 
     def apply(self, txn: str, writes: dict[RecordKey, bytes | None], told: Told) -> None:
-        """Commit a transaction at once, whose id the client has chosen: values are JSON text, None is a delete.
+        """Commit a whole transaction under a client-chosen id, and pass the result to the callback `told`.
 
-        If it fails it is over, so that a late copy of the same request finds it so; unless nobody can say whether it was applied.
+        Each value in `writes` is JSON text, or None for a delete.  A failed transaction is aborted, so that a late duplicate of the request
+        fails too.  A transaction with an unknown outcome is not aborted.
 
         Raises:
-            TransactionError, StorageError: it was not even begun.
+            TransactionError, StorageError: The commit was not started.
         """
         try:
             staged = self._transactions.whole(txn, writes)
@@ -324,7 +321,7 @@ class Engine:
             try:
                 staged = self._transactions.whole(txn, writes)
             except TooLarge as error:
-                if self._transactions.is_undecided(txn):  # an earlier copy
+                if self._transactions.is_undecided(txn):  # an earlier copy of the request may have been committed
                     raise undecided(txn, str(error)) from None
                 self._transactions.refuse(txn)
                 raise
@@ -350,42 +347,42 @@ class Engine:
         return waiting
 
     def _write_at_once(self) -> None:
-        """Write without waiting for anybody."""
+        """Write the queued commits in the calling task."""
         try:
             batch = self._next_batch()
             try:
                 transactions = self._append(batch)
-            except Exception as error:  # noqa: BLE001  # whoever commits is told, a defect included
+            except Exception as error:  # noqa: BLE001  # the committing clients receive every error, including defects
                 self.fail(batch, error)
             else:
                 self.succeed(batch, transactions, None)
             self._batch = []
             self._hand_over()
             self._keep()
-        except Exception as error:  # noqa: BLE001  # it is told, and raised by whoever runs the engine
+        except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._give_up(error)
 
     def _next_batch(self) -> list[_Waiting]:
-        """All that wait, whose commits are written now."""
+        """Move all queued commits into a batch and return it."""
         self._batch, self._queue = self._queue, []
         self.begin_write(len(self._batch))
         return self._batch
 
     def _give_turn(self) -> None:
-        """Let the task write that does so for all."""
+        """Wake the writer task, starting it if necessary."""
         if self._turn is None:
             self._turn = trio.Event()
             spawn_system_task(self._write)
         self._turn.set()
 
     async def _write(self) -> None:
-        """Write for all that wait, again and again.  However this ends, nobody waits for it afterwards."""
+        """Run the writer loop.  If it fails or is cancelled, fail all waiting commits."""
         try:
             await self._write_on()
-        except trio.Cancelled:  # the whole program ends, since another task has failed
+        except trio.Cancelled:  # the program is exiting because another task failed
             self._dismiss("the daemon is stopping")
             raise
-        except Exception as error:  # noqa: BLE001  # as above
+        except Exception as error:  # noqa: BLE001  # raised by the engine's owner
             self._give_up(error)
 
     async def _write_on(self) -> None:
@@ -397,7 +394,7 @@ class Engine:
             self._turn = trio.Event()
             if len(self._queue) < self._expected:
                 await self.gather(min(self._duration / 10, 0.002))
-            if self._queue:  # else who had come has given up
+            if self._queue:  # empty if the waiting commits were cancelled
                 await self._write_batch()
             self._hand_over()
             self._keep()
@@ -406,7 +403,7 @@ class Engine:
         batch = self._next_batch()
         try:
             transactions, changes = await self.persist(batch)
-        except Exception as error:  # noqa: BLE001  # as above
+        except Exception as error:  # noqa: BLE001  # the committing clients receive every error
             self.fail(batch, error)
         else:
             self.succeed(batch, transactions, changes)
@@ -414,7 +411,7 @@ class Engine:
         self._expected = len(batch) + len(self._queue)
 
     async def gather(self, seconds: float) -> None:
-        """Wait until as many want to commit as lately did, at most so long."""
+        """Wait up to `seconds` for as many commits as arrived around the previous batch."""
         if seconds > IN_PLACE / 10:
             self._gathered = trio.Event()
             with trio.move_on_after(seconds):
@@ -422,7 +419,7 @@ class Engine:
             self._gathered = None
 
     async def _take_turn(self) -> None:
-        """Wait until nobody writes, and let nobody else do so until `_hand_over`."""
+        """Wait for exclusive access to the storage, which lasts until `_hand_over`."""
         if self._flushing:
             self._other = current_task()
 
@@ -434,10 +431,10 @@ class Engine:
         self._flushing = True
 
     def begin_write(self, number: int) -> None:
-        """So many transactions are about to be written."""
+        """Do nothing.  Subclasses override this hook, which runs before `number` transactions are written."""
 
     async def persist(self, batch: list[_Waiting]) -> tuple[list[Transaction], Changes | None]:
-        """Make transactions durable.  Only then are they visible, and answered.  What many records become is made ready, too."""
+        """Make a batch durable and return its transactions.  For a large batch, also return the precomputed changes to the records."""
         large = sum(len(item.staged.writes) for item in batch) >= LARGE
         if self._duration < IN_PLACE and not large:
             return self._append(batch), None
@@ -454,13 +451,13 @@ class Engine:
         return transactions
 
     async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Do something that waits for the disk while others go on."""
+        """Run a blocking function in a thread, or directly if the state is only in memory."""
         if self.settings.use_memory:
             return function(*arguments)
         return await trio.to_thread.run_sync(function, *arguments)
 
     def succeed(self, batch: list[_Waiting], transactions: list[Transaction], changes: Changes | None) -> None:
-        """Show what is durable now, then answer."""
+        """Make durable transactions visible, then acknowledge them."""
         self._transactions.decided()
         if changes is not None:
             self._records.install(changes, transactions[-1].commit_ts)
@@ -472,7 +469,8 @@ class Engine:
             item.told(transaction.commit_ts)
 
     def fail(self, batch: list[_Waiting], error: Exception) -> None:
-        """Tell everybody why nothing was applied, but for those of whom nobody can say it: an earlier attempt may still come to light."""
+        """Report `error` to each commit of the batch.  Report an unknown outcome if this or an earlier attempt may have reached the disk.
+        """
         reason = (error.strerror or str(error)) if isinstance(error, OSError) else str(error)
         if isinstance(error, OSError):
             error = StorageError(f"the commit could not be written: {reason}; nothing of it was applied")
@@ -487,10 +485,10 @@ class Engine:
                 told = error if unknown else undecided(txn_id, reason)
             elif item.whole:
                 self.abort(txn_id)
-            item.told(type(told)(*told.args) if isinstance(told, StorageError) else told)  # a traceback for each
+            item.told(type(told)(*told.args) if isinstance(told, StorageError) else told)  # a copy, so that each gets its own traceback
 
     def _hand_over(self) -> None:
-        """Who waits may write now; without anybody, the next that comes.  What is no commit goes first, and at the end last."""
+        """Give up access to the storage and wake the next user.  A waiting task goes before queued commits, except during `close`."""
         self._flushing = bool(self._queue) or self._other is not None
         if self._other is not None and not (self._queue and self._closed):
             other, self._other = self._other, None
@@ -501,7 +499,7 @@ class Engine:
     # ---- defects
 
     def _give_up(self, error: Exception) -> None:
-        """Commit nothing any more because of a defect, and have it raised where somebody sees it."""
+        """Stop committing after an unexpected exception, and arrange for the exception to be raised."""
         what = f"{type(error).__name__}: {error}"
         if self.defect is None:
             self.defect = error
@@ -513,15 +511,15 @@ class Engine:
             spawn_system_task(_raise, error)
 
     def _dismiss(self, why: str) -> None:
-        """Let nobody wait for a commit, or for a turn to write, that will never come."""
+        """Reject future commits, fail all waiting ones, and wake any task that waits for the storage."""
         self._refusal = self._refusal or why
         batch, self._batch = self._batch, []
         queue, self._queue = self._queue, []
         for item in (*batch, *queue):
             txn_id = item.staged.txn_id
             item.staged.committing = False
-            told: StorageError = undecided(txn_id, why)  # it may be on the disk
-            with suppress(Exception):  # the defect may be here, too, and the others are to be told nevertheless
+            told: StorageError = undecided(txn_id, why)  # the commit may have reached the disk
+            with suppress(Exception):  # the defect may recur here, and the other commits must still get a result
                 if item in batch:
                     self._transactions.undecided(txn_id)
                 elif not self._transactions.is_undecided(txn_id):
@@ -537,7 +535,7 @@ class Engine:
     # ---- snapshots
 
     def _keep(self) -> None:
-        """Begin a snapshot if it is time for one."""
+        """Start a snapshot if one is due."""
         interval = self.settings.snapshot_interval
         due = interval and self.commit_ts - self._snapshot_ts >= interval
         if due and self._snapshots is not None and self._keeping is None and not self._closed:
@@ -545,25 +543,25 @@ class Engine:
             spawn_system_task(self._snapshot)
 
     async def _snapshot(self) -> None:
-        """Write a snapshot and compact the storage.  A failure is logged, and harms nothing: the events are all there."""
+        """Write a snapshot and compact the storage.  Only log a storage failure, because the events are still intact."""
         assert self._keeping is not None
         try:
             await self.snapshot()
         except (OSError, StorageError, DamageError) as error:
             self._log(f"no snapshot at commit_ts {self.commit_ts}: {error}")
-            self._snapshot_ts = self.commit_ts  # try again when the next is due
-        except Exception as error:  # noqa: BLE001  # it is told, and raised by whoever runs the engine
+            self._snapshot_ts = self.commit_ts  # retry when the next snapshot is due
+        except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._give_up(error)
         finally:
             keeping, self._keeping = self._keeping, None
             keeping.set()
 
     async def snapshot(self) -> int:
-        """Write a snapshot of the present state, then compact the storage.  Returns its `commit_ts`.
+        """Write a snapshot of the current state, compact the storage, and return the snapshot's `commit_ts`.
 
         Raises:
-            OSError: it cannot be written; the storage is as it was.
-            StorageError: the engine has a defect, and does not touch the storage any more.
+            OSError: A write failed.  No transaction is lost.
+            StorageError: The engine has stopped after a defect.
         """
         assert self._snapshots is not None, "a state that is kept in memory has no snapshots"
         records = self._records.copy()
@@ -589,21 +587,21 @@ class Engine:
         return commit_ts
 
     def snapshot_label(self, records: Records) -> int:
-        """The `commit_ts` that a snapshot of this state has: that of the last transaction in it."""
+        """Return the `commit_ts` for a snapshot of `records`, which is that of their last transaction."""
         return records.commit_ts
 
     # ---- reading
 
     def get(self, record: RecordKey) -> State:
-        """What a record holds now."""
+        """Return the current state of a record."""
         return state_of(self._records.cell(_named(record)))
 
     def get_at_version(self, record: RecordKey, version: int) -> State:
-        """What a record held at a version; one that never was reads as a record that was never written.
+        """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written.
 
         Raises:
-            DamageError: the history is damaged.
-            StorageError: it cannot be read.
+            DamageError: The history is damaged.
+            StorageError: The history cannot be read.
         """
         record = _named(record)
         now = self._records.cell(record)
@@ -620,25 +618,25 @@ class Engine:
         return state_of(Cell(found[0].value, version, found[1]))
 
     def list_keys(self, namespace: str, agent_id: str) -> list[str]:
-        """The keys of an agent's records, sorted, without deleted ones."""
+        """Return the sorted keys of an agent's records, without deleted ones."""
         return [key for key, _ in self._records.scan((namespace or DEFAULT_NAMESPACE, agent_id))]
 
     def scan(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, State]]:
-        """An agent's records whose keys begin with `prefix`, sorted by key, without deleted ones."""
+        """Return (key, state) for an agent's records whose keys start with `prefix`, sorted by key and without deleted ones."""
         return [(key, state_of(cell)) for key, cell in self.cells(namespace, agent_id, prefix)]
 
     def cells(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, Cell]]:
-        """The same as it is kept: values are text, which takes less time."""
+        """Return the same records as `scan`, but leave the values as JSON text, which is faster."""
         return self._records.scan((namespace or DEFAULT_NAMESPACE, agent_id), prefix)
 
     async def replay(
         self, namespace: str, agent_id: str, start_ts: int | None = None, end_ts: int | None = None
     ) -> AsyncGenerator[Event, None]:
-        """The committed transactions of an agent in order, from `start_ts` to `end_ts` inclusive, without those committed meanwhile.
+        """Yield an agent's transactions in order, from `start_ts` to `end_ts` inclusive.  Omit those committed after the replay starts.
 
         Raises:
-            DamageError: the history is damaged; what came before that is right.
-            StorageError: it cannot be read.
+            DamageError: The history is damaged.  The events yielded so far are correct.
+            StorageError: The history cannot be read.
         """
         agent = (namespace or DEFAULT_NAMESPACE, agent_id)
         start = start_ts or 0
@@ -673,7 +671,7 @@ def _unreadable(error: OSError) -> StorageError:
 
 
 def _sqlite_storage() -> type[SqliteStorage]:
-    """Loaded when it is asked for, since it needs an extra."""
+    """Import the SQLite storage on first use, because it needs an optional dependency."""
     try:
         from .storage_sqlite import SqliteStorage  # noqa: PLC0415
     except ImportError as error:
@@ -682,5 +680,5 @@ def _sqlite_storage() -> type[SqliteStorage]:
 
 
 def _named(record: RecordKey) -> RecordKey:
-    """A record whose namespace is not given is in the default one."""
+    """Return the record key with an empty namespace replaced by the default one."""
     return record if record.namespace else RecordKey(DEFAULT_NAMESPACE, record.agent_id, record.key)

@@ -1,7 +1,7 @@
-"""The bytes of the event log: what stands in its records, and in the files that old events are moved to.
+"""The encoding of the event log's records and archives.
 
-A record of the log is a transaction.  An archive has three records in frames of `wal.framing`: its `ArchiveHead`, the ids of its
-transactions, and the transactions, the last two compressed.  All of it is MessagePack.
+Each log record is one transaction.  An archive has three records in the frames of `wal.framing`: an `ArchiveHead`, the transaction ids, and
+the transactions.  All are MessagePack, and the last two are compressed.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ARCHIVE = "statehouse history"
 
 
 class ArchiveHead(msgspec.Struct, frozen=True, array_like=True):
-    """The first record of an archive: its transactions are `first` to `last`, and these agents' records were written."""
+    """The first record of an archive.  It holds transactions `first` to `last`, which wrote to the records of `agents`."""
 
     format: str
     version: int
@@ -47,13 +47,13 @@ _decode_ids = msgspec.msgpack.Decoder(list[str]).decode
 
 
 def decode_transactions(records: Sequence[bytes]) -> list[Transaction]:
-    """The transactions of many records, at once: that takes half as long as one after the other.
+    """Decode log records into transactions.  One call for all records takes half as long as one call each.
 
     Raises:
-        ValueError: one of them makes no sense; says which.
+        ValueError: A record cannot be decoded.  The message gives its position.
     """
     try:
-        return _decode_transactions(b"\xdd" + len(records).to_bytes(4, "big") + b"".join(records))  # an array of so many
+        return _decode_transactions(b"\xdd" + len(records).to_bytes(4, "big") + b"".join(records))  # prefix a MessagePack array header
     except ValueError:
         for number, record in enumerate(records, 1):
             try:
@@ -64,7 +64,7 @@ def decode_transactions(records: Sequence[bytes]) -> list[Transaction]:
 
 
 def encode_archive(transactions: Sequence[Transaction]) -> bytes:
-    """The file for transactions that follow each other."""
+    """Encode consecutive transactions as an archive file."""
     agents = sorted({(item.namespace, item.agent_id) for transaction in transactions for item in transaction.operations})
     head = ArchiveHead(ARCHIVE, VERSION, transactions[0].commit_ts, transactions[-1].commit_ts, tuple(agents))
     compress = zstandard.ZstdCompressor(level=1).compress
@@ -76,10 +76,10 @@ def encode_archive(transactions: Sequence[Transaction]) -> bytes:
 
 
 class Archive:
-    """An archive's content: the transactions `first` to `last`.
+    """A parsed archive that must hold transactions `first` to `last`.
 
     Raises:
-        ValueError: it is damaged, or none.
+        ValueError: The data is damaged, or is not that archive.
     """
 
     def __init__(self, data: bytes, first: int, last: int) -> None:
@@ -93,11 +93,11 @@ class Archive:
             raise ValueError(f"it has events {self.head.first} to {self.head.last}, not {first} to {last}")
 
     def ids(self) -> list[str]:
-        """The ids of its transactions, in order."""
+        """Return the transaction ids in order."""
         return _decode_ids(_decompress(self._ids))
 
     def transactions(self) -> list[Transaction]:
-        """Its transactions, in order."""
+        """Return the transactions in order."""
         return _decode_transactions(_decompress(self._transactions))
 
 
@@ -109,10 +109,10 @@ def _decompress(data: bytes) -> bytes:
 
 
 def check_format(name: str, version: int, expected: str) -> None:
-    """Refuse content of another kind, or of a newer version.
+    """Check the format name and version of stored content.
 
     Raises:
-        ValueError: this is some.
+        ValueError: The name is not `expected`, or the version is unsupported.
     """
     if name != expected:
         raise ValueError(f"it holds {name[:40]!r}, not {expected!r}")

@@ -1,4 +1,4 @@
-"""Addresses as settings give them and as clients do: `host:port`."""
+"""Parse `host:port` addresses."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ __all__ = ["AddressError", "split_address"]
 
 
 class AddressError(Exception):
-    """An address at which nobody can listen; says why."""
+    """The address is malformed, or the daemon cannot listen on it."""
 
 
 def split_address(text: str) -> tuple[str, int]:
-    """Host and port of `host:port`; an IPv6 address stands in brackets.
+    """Split `host:port` into host and port.  An IPv6 host must be in brackets.
 
     Raises:
-        AddressError: it is none.
+        AddressError: The text is not such an address.
     """
     host, colon, port = text.rpartition(":")
     bare = host.removeprefix("[").removesuffix("]")

@@ -1,6 +1,6 @@
-"""One connection to a gRPC server, which carries one call at a time.
+"""A connection to a gRPC server that carries one call at a time.
 
-Whoever wants several calls at once takes several connections.  So no task of its own has to read, and a client needs no nursery.
+Concurrent calls use separate connections.  That way no background task has to read, and a client needs no nursery.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ __all__ = ["Channel", "LostError", "request_block"]
 
 READ = 65536
 SOON = 0.3
-"""Seconds in which an address must answer if there is another one."""
+"""Seconds to wait for one address before trying the host's next address."""
 
 ANSWER_LIMIT = 256_000_000
-"""Bytes of one message of an answer."""
+"""Maximum size in bytes of one response message."""
 
 
 class LostError(Exception):
-    """The connection ended before the answer was there.  Whether the call was carried out, nobody knows."""
+    """The connection ended before the response arrived.  The server may or may not have executed the call."""
 
 
 def request_block(path: str, authority: str) -> bytes:
-    """The header fields of a call, made once for each method."""
+    """Encode the request headers for a method.  The result can be reused for every call."""
     pairs = [
         *((":method", "POST"), (":scheme", "http"), (":path", path), (":authority", authority)),
         *(("te", "trailers"), ("content-type", "application/grpc"), ("user-agent", "killpoint-statehouse")),
@@ -43,7 +43,7 @@ def request_block(path: str, authority: str) -> bytes:
 
 
 class Channel:
-    """A connection.  `good` says whether another call can be made on it."""
+    """A client connection.  `good` is True if it can carry another call."""
 
     def __init__(self, sock: socket.socket) -> None:
         self.good = True
@@ -57,19 +57,19 @@ class Channel:
 
     @classmethod
     async def open(cls, host: str, port: int) -> Self:
-        """Connect.
+        """Connect to a server.
 
         Raises:
-            OSError: nobody listens there.
+            OSError: The connection failed.
         """
         return cls(await _connect(host, port))
 
     async def call(self, block: bytes, request: bytes) -> bytes:
-        """Send a request, and return the answer.
+        """Send a request with the headers `block`, and return the response.
 
         Raises:
-            RpcError: it ended with an error.
-            LostError: the connection ended.
+            RpcError: The server returned an error status.
+            LostError: The connection ended.
         """
         self._begin(block, request)
         answers: list[bytes] = []
@@ -80,10 +80,11 @@ class Channel:
         return answers[0]
 
     async def stream(self, block: bytes, request: bytes) -> AsyncGenerator[bytes, None]:
-        """Send a request, and yield the messages of the answer as they come.
+        """Send a request with the headers `block`, and yield the response messages as they arrive.
 
         Raises:
-            RpcError, LostError: as `call`.
+            RpcError: The server returned an error status.
+            LostError: The connection ended.
         """
         self._begin(block, request)
         while not self._ended:
@@ -91,13 +92,13 @@ class Channel:
                 yield message
 
     def _begin(self, block: bytes, request: bytes) -> None:
-        self.good = False  # until the call has ended in good order; it may be cancelled at any moment
+        self.good = False  # until the call completes, because it may be cancelled at any moment
         self._ended = False
         self._body = bytearray()
         self._number = self._http.request(block, frame(request))
 
     async def _some(self) -> list[bytes]:
-        """Exchange bytes with the server once; returns the messages that are complete by that."""
+        """Exchange bytes with the server once, and return the messages that are now complete."""
         number = self._number
         messages: list[bytes] = []
         for event in await self._exchange():
@@ -112,7 +113,7 @@ class Channel:
             elif type(event) is Reset:
                 raise LostError(f"the server gave the call up, with code {event.code}")
             elif type(event) is Fields and event.ended:
-                self._http.reset(number, CANCEL)  # changes nothing unless the server has answered before it had the whole request
+                self._http.reset(number, CANCEL)  # has an effect only if the server answered before it had the whole request
                 self.good = not self._leaving and not self._http.over
                 self._ended = True
                 error = read_status(event.fields)
@@ -123,7 +124,7 @@ class Channel:
         return messages
 
     def _cut(self, data: bytes, messages: list[bytes]) -> None:
-        """Add the messages that are complete with these data."""
+        """Buffer `data`, and append each message that is now complete to `messages`."""
         body: bytes | bytearray = data
         if self._body:
             self._body += data
@@ -138,7 +139,7 @@ class Channel:
             self._body += data[start:]
 
     async def _exchange(self) -> list[Event]:
-        """Write what there is to be written, and read what comes."""
+        """Send all pending bytes, receive once, and return the resulting HTTP/2 events."""
         http, sock = self._http, self._socket
         try:
             while http.out:
@@ -158,30 +159,30 @@ class Channel:
         return http.receive(received)
 
     def break_off(self) -> None:
-        """End a call that takes too long, and the connection with it; whoever waits for the call is told that it is lost."""
+        """Close the connection after a timeout.  The waiting call raises `LostError`."""
         self._late = True
         self.close()
 
     def close(self) -> None:
-        """Close the connection, at once."""
+        """Close the connection immediately."""
         self.good = False
         if self._socket.fileno() >= 0:
             _close(self._socket)
 
     async def __aenter__(self) -> Self:
-        """The channel itself, closed at the end of the block."""
+        """Return the channel, which is closed at the end of the block."""
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        """Close it."""
+        """Close the channel."""
         self.close()
 
 
 async def _connect(host: str, port: int) -> socket.socket:
-    """A connection to the first address of a host that answers.  One that says nothing soon gives way to the next, unless it is the last.
+    """Connect to the first address of `host` that accepts.  Each address but the last gets `SOON` seconds.
 
     Raises:
-        OSError: none does.
+        OSError: No address accepted the connection.
     """
     found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     problem = OSError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))

@@ -1,13 +1,13 @@
-"""HTTP/2 (RFC 9113) as far as gRPC needs it, without I/O: bytes go in, events come out, and what is to be sent gathers in `out`.
+"""The part of HTTP/2 (RFC 9113) that gRPC needs, without I/O.  Received bytes become events, and bytes to send collect in `out`.
 
-The library h2 does more, and takes twenty times as long for a call (`benchmarks/http2.py`), which would be most of what one costs.  Left
-out here are priorities, which the RFC has taken back, pushes, and whatever only browsers use.  Header compression is read with the library
-hpack; what is sent is never compressed, so that it is made once and stays the same.
+The h2 library is more complete, but takes twenty times as long per call (`benchmarks/http2.py`) and would dominate a call's cost.  This
+module omits priorities, which the RFC deprecates, server push, and features that only browsers use.  Received headers are decoded with the
+hpack library.  Sent headers are never compressed, so they can be encoded once and reused.
 
-**Flow control.**  Data wait in their stream until both windows of the other side allow them.  What was received counts as taken at once:
-whoever uses a connection decides how much of it he keeps, and stops reading the socket if it is too much.
+**Flow control.**  Outgoing data waits in its stream until the peer's stream and connection windows allow it.  Incoming data is credited
+back to the peer without waiting for the caller.  The caller must limit its own buffering, by not reading the socket.
 
-**Errors** are those of the RFC: of a stream, which is reset, or of the whole connection, which then says GOAWAY and is `over`.
+**Errors** follow the RFC.  A stream error resets the stream.  A connection error sends GOAWAY and sets `over`.
 """
 
 from __future__ import annotations
@@ -41,23 +41,23 @@ ENHANCE_YOUR_CALM = 11
 HEADER_TABLE_SIZE, ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = range(1, 7)
 
 FRAME = 16384
-"""Bytes of the largest frame that is accepted and, unless the other side allows more, sent: the smallest limit that there is."""
+"""Maximum size in bytes of a received frame, and of a sent frame unless the peer allows more.  This is the protocol's minimum."""
 
 HEADER_LIMIT = 16384
-"""Bytes of the header fields of one call, counted as in RFC 9113 section 6.5.2.  Larger fields fail that call only."""
+"""Maximum size in bytes of one call's header fields, counted as in RFC 9113 section 6.5.2.  Exceeding it fails only that call."""
 
 BLOCK_LIMIT = 1 << 20
-"""Bytes of a header block, and of the fields in it, that end the connection.
+"""Maximum size in bytes of a header block, and of its decoded fields.  Exceeding it ends the connection.
 
-Even the block of a refused call must be decoded, because it updates the compression table that all streams share.
+Even the block of a rejected call must be decoded, because it updates the compression table that all streams share.
 """
 
 STREAMS = 100
-"""Calls that a client may have open at once."""
+"""Maximum number of concurrent calls on one connection."""
 
 LARGEST = 2**31 - 1
 WINDOW = 1 << 20
-"""Bytes of one stream that may be under way to here."""
+"""The receive window of each stream, in bytes."""
 CONNECTION_WINDOW = 4 << 20
 
 _cut = Struct("!HBBBL").unpack_from
@@ -68,7 +68,7 @@ _pair = Struct("!LL")
 
 @dataclass(slots=True)
 class Fields:
-    """The header or trailer fields of a stream; do not change them."""
+    """The headers or trailers of a stream.  The mapping is shared, so do not modify it."""
 
     stream: int
     fields: Mapping[bytes, bytes]
@@ -82,7 +82,7 @@ class Fields:
 
 @dataclass(slots=True)
 class Data:
-    """Some of a stream's body."""
+    """A chunk of a stream's body."""
 
     stream: int
     data: bytes
@@ -91,7 +91,7 @@ class Data:
 
 @dataclass(slots=True)
 class Reset:
-    """The other side gave a stream up."""
+    """The stream was reset."""
 
     stream: int
     code: int
@@ -99,7 +99,7 @@ class Reset:
 
 @dataclass(slots=True)
 class Away:
-    """The other side takes no new streams; those above `last` it has not looked at."""
+    """A GOAWAY frame: the peer accepts no new streams, and has not processed those above `last`."""
 
     last: int
     code: int
@@ -110,7 +110,7 @@ Event: TypeAlias = Fields | Data | Reset | Away
 
 
 class _Broken(Exception):  # noqa: N818  # never leaves this module
-    """The other side breaks the protocol, for which the connection ends."""
+    """A protocol violation by the peer, which ends the connection."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -119,22 +119,22 @@ class _Broken(Exception):  # noqa: N818  # never leaves this module
 
 @dataclass(slots=True, eq=False)
 class _Stream:
-    """One stream that is open in some direction."""
+    """A stream that is open in at least one direction."""
 
     room: int
-    """Bytes that the other side still takes."""
+    """The send window: bytes that the peer still accepts."""
     granted: int
-    """Bytes that it may still send."""
+    """The receive window: bytes that the peer may still send."""
     waiting: bytearray | None = None
-    """Data that found no room."""
+    """Outgoing data that is blocked by flow control."""
     tail: bytes | None = None
-    """What ends the stream, once nothing waits."""
+    """Trailers to send after `waiting`.  Empty bytes end the stream without trailers."""
     remote_ended: bool = False
     local_ended: bool = False
 
 
 def fields_block(fields: Iterable[tuple[bytes, bytes]]) -> bytes:
-    """Header fields as they are sent: each as a literal that leaves no trace in the compression's table."""
+    """Encode header fields as HPACK literals, which leave the compression table unchanged."""
     out = bytearray()
     for name, value in fields:
         out += b"\0" + _length(len(name)) + name + _length(len(value)) + value
@@ -159,15 +159,15 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes | bytearray = b"")
 
 
 class Http2:
-    """One side of a connection.  `window` is the number of bytes that the other side may send ahead in each stream."""
+    """One end of an HTTP/2 connection.  `window` is the receive window of each stream, in bytes."""
 
     def __init__(self, *, client: bool, window: int = WINDOW) -> None:
         self.out = bytearray()
-        """What is to be sent; whoever sends it takes it away."""
+        """Bytes to send.  The caller removes them after sending."""
         self.over = ""
-        """Why nothing more can come of this connection; empty as long as it is good."""
+        """The error that ended the connection, or an empty string while it is usable."""
         self.begun = False
-        """Whether the other side has said that it speaks HTTP/2."""
+        """Whether the peer's connection preface has arrived."""
         self._client = client
         self._window = window
         self._buffer = b""
@@ -192,7 +192,7 @@ class Http2:
     # -- sending --------------------------------------------------------------------------------------
 
     def request(self, block: bytes, body: bytes) -> int:
-        """Open a stream with header fields (`fields_block`) and its whole body; returns its number."""
+        """Open a stream, send the headers `block` (see `fields_block`) and the whole body, and return the stream id."""
         stream = self._next
         self._next += 2
         state = self._streams[stream] = _Stream(self._stream_room, self._window)
@@ -213,7 +213,7 @@ class Http2:
         return stream
 
     def answer(self, stream: int, block: bytes, body: bytes, trailers: bytes) -> None:
-        """Send a whole answer: header fields, body and trailers."""
+        """Send a complete response: headers, body and trailers."""
         state = self._streams.get(stream)
         if state is None:
             return
@@ -235,12 +235,12 @@ class Http2:
             self.finish(stream, trailers)
 
     def send_fields(self, stream: int, block: bytes) -> None:
-        """Send header fields, which are followed by data or trailers."""
+        """Send headers without ending the stream."""
         if stream in self._streams:
             self._send_block(0, stream, block)
 
     def send(self, stream: int, data: bytes, *, last: bool = False) -> None:
-        """Send data, or keep them until there is room."""
+        """Send data, buffering any part that flow control blocks.  `last` ends the stream."""
         state = self._streams.get(stream)
         if state is None:
             return
@@ -260,7 +260,7 @@ class Http2:
         self._push(stream, state)
 
     def finish(self, stream: int, block: bytes) -> None:
-        """End a stream with trailers, after all that still waits."""
+        """End a stream with trailers, after any buffered data."""
         state = self._streams.get(stream)
         if state is None:
             return
@@ -271,33 +271,33 @@ class Http2:
             state.tail = block
 
     def reset(self, stream: int, code: int) -> None:
-        """Give a stream up."""
+        """Reset a stream if it is still open."""
         if self._streams.pop(stream, None) is not None:
             self.out += _frame(RST_STREAM, 0, stream, code.to_bytes(4, "big"))
 
     def ping(self) -> None:
-        """Ask for a sign of life."""
+        """Send a PING frame."""
         self.out += _frame(PING, 0, 0, b"killpnt?")
 
     def leave(self) -> None:
-        """Take no new streams; those that are open go on."""
+        """Send GOAWAY and accept no new streams.  Open streams continue."""
         if not self._leaving and not self.over:
             self._leaving = True
             self._goaway(NO_ERROR, "the daemon ends")
 
     def waiting(self, stream: int) -> int:
-        """Bytes of a stream that have found no room yet."""
+        """Return how many bytes of a stream are blocked by flow control."""
         state = self._streams.get(stream)
         return len(state.waiting) if state is not None and state.waiting is not None else 0
 
     def is_open(self, stream: int) -> bool:
-        """Whether anything can still be sent in a stream."""
+        """Return whether this end can still send on a stream."""
         state = self._streams.get(stream)
         return state is not None and not state.local_ended
 
     @property
     def open(self) -> int:
-        """How many streams are open."""
+        """The number of open streams."""
         return len(self._streams)
 
     @property
@@ -312,7 +312,7 @@ class Http2:
         self.out += _frame(HEADERS, flags | END_HEADERS, stream, block)
 
     def _push(self, stream: int, state: _Stream) -> None:
-        """Send as much of what waits as there is room for."""
+        """Send as much of a stream's buffered data as the windows allow."""
         waiting = state.waiting
         assert waiting is not None
         while waiting:
@@ -340,7 +340,7 @@ class Http2:
         if state.remote_ended:
             del self._streams[stream]
         elif not self._client:
-            # The answer is complete, so what is still to come of the request is of no use to anybody.
+            # The response is complete, so the rest of the request is not needed.
             self.reset(stream, NO_ERROR)
 
     def _grant(self, stream: int, size: int) -> None:
@@ -352,7 +352,7 @@ class Http2:
     # -- receiving ------------------------------------------------------------------------------------
 
     def receive(self, data: bytes) -> list[Event]:
-        """Take what the other side has sent.  Afterwards look at `out` and `over`."""
+        """Parse bytes from the peer and return the resulting events.  The caller must then send `out` and check `over`."""
         events: list[Event] = []
         if self.over:
             return events
@@ -391,7 +391,8 @@ class Http2:
         return events
 
     def _begin(self, buffer: bytes) -> int:
-        """Check how the other side begins: with a preface, if it is a client, and with its settings.  Returns where frames go on."""
+        """Check the peer's preface and that its first frame is SETTINGS.  Return the offset of that frame, or 0 if more bytes are needed.
+        """
         start = 0 if self._client else len(PREFACE)
         if not self._client and buffer[:start] != PREFACE[: len(buffer)]:
             raise _Broken(PROTOCOL_ERROR, "this is a gRPC service, and what came is no HTTP/2")
@@ -443,7 +444,7 @@ class Http2:
             raise _Broken(PROTOCOL_ERROR, "a push, which nobody wants here")
 
     def _must_be_known(self, stream: int) -> None:
-        """A frame may come late for a stream that is over, but not early."""
+        """Reject a frame for a stream that was never opened.  A late frame for a closed stream is allowed."""
         begun = stream < self._next if self._client else stream <= self._last or self._leaving
         if not stream or not stream & 1 or not begun:
             raise _Broken(PROTOCOL_ERROR, f"there has been no stream {stream}")
@@ -457,7 +458,7 @@ class Http2:
         return payload[1 : len(payload) - payload[0]]
 
     def _take_data(self, flags: int, stream: int, data: bytes, size: int, events: list[Event]) -> None:
-        """Take data that were `size` bytes with their padding."""
+        """Handle a DATA frame.  `size` includes the padding, which counts for flow control."""
         state = self._streams.get(stream)
         if state is None:
             self._must_be_known(stream)
@@ -468,7 +469,7 @@ class Http2:
             self._grant(0, CONNECTION_WINDOW - self._granted)
             self._granted = CONNECTION_WINDOW
         if state is None:
-            return  # it was reset while this was under way
+            return  # the stream was reset while this frame was in flight
         ended = bool(flags & END_STREAM)
         if state.remote_ended:
             self.reset(stream, STREAM_CLOSED)
@@ -504,7 +505,7 @@ class Http2:
         state = self._streams.get(stream)
         if state is None and not self._client and stream & 1 and stream > self._last:
             if self._leaving:
-                return  # it is above the last one that GOAWAY named, so the client knows that nobody looks at it
+                return  # the stream is above the last id in GOAWAY, so the client knows that it is ignored
             self._last = stream
             state = self._streams[stream] = _Stream(self._stream_room, self._window)
             if len(self._streams) > STREAMS:
@@ -522,10 +523,10 @@ class Http2:
         events.append(Fields(stream, fields, ended))
 
     def _decode(self, block: bytes) -> Mapping[bytes, bytes]:
-        """Read header fields.
+        """Decode a header block, and cache the result.
 
-        Clients send the same ones again and again, mostly as references into the table that both sides keep.  As long as that table does
-        not change the same bytes mean the same fields, and need not be read again.
+        Clients repeat the same headers, mostly as references into the shared compression table.  While that table is unchanged, the same
+        bytes decode to the same fields.
         """
         try:
             pairs = self._decoder.decode(block, raw=True)
@@ -540,7 +541,7 @@ class Http2:
             self._table = table
             self._known.clear()
         elif block[:1] and not 0x20 <= block[0] < 0x40 and len(block) + sum(map(len, fields.values())) <= 2 * HEADER_LIMIT:
-            self._known[block] = fields  # but a change of the table's size must be carried out each time, and large blocks take memory
+            self._known[block] = fields  # not cached: table size updates, which must always be applied, and large blocks
         return fields
 
     def _take_window(self, stream: int, payload: bytes) -> None:
@@ -576,7 +577,7 @@ class Http2:
                     state.room += value - self._stream_room
                 self._stream_room = value
             elif name == HEADER_TABLE_SIZE:
-                self._forget_table = True  # the table is not used here, but a change of its size must be acknowledged in it
+                self._forget_table = True  # the encoder uses no table, but must still acknowledge a size change
             elif name == MAX_FRAME_SIZE:
                 if not FRAME <= value < 1 << 24:
                     raise _Broken(PROTOCOL_ERROR, f"frames of {value} bytes")

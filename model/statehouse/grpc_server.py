@@ -1,17 +1,17 @@
-"""A gRPC server on trio, on real sockets or those of a simulated host.
+"""A gRPC server for trio, on real or simulated sockets.
 
-A method is a function from the bytes of a request to those of the answer.  Four kinds differ in what may happen meanwhile:
+A method maps request bytes to response bytes.  There are four kinds:
 
-- `Prompt` methods answer at once, in the order in which requests came, and cost no task;
-- `Lasting` ones begin something that goes on to its end even if the caller has vanished or has no more time, and answer when it has ended;
-  they have no task either;
-- `Streaming` ones answer with several messages, made as fast as the caller takes them, and stop with him;
-- `Duplex` ones answer each message of a stream of requests at once.
+- `Prompt` methods respond immediately, in request order, and need no task.
+- `Lasting` methods start work that finishes even if the caller disconnects or times out.  They respond through a callback, and need no
+  task.
+- `Streaming` methods produce messages as fast as the caller reads them, and stop when the call ends.
+- `Duplex` methods respond to each message in a stream of requests.
 
-Each connection has one task, which reads, carries out and writes.  So a client that does not read its answers is not listened to either,
-and keeps nobody else waiting; one that says nothing for a while is asked whether it is still there.
+Each connection has one task that reads, dispatches and writes.  If a client stops reading responses, the server stops reading its requests,
+and other clients are unaffected.  A silent client is pinged.
 
-Sockets are used as they are, without blocking, and trio only waits for them: an answer can be written by whoever has it, on the spot.
+The server uses non-blocking sockets directly, and trio only waits for readiness.  Any task can therefore write a response immediately.
 """
 
 from __future__ import annotations
@@ -34,19 +34,19 @@ __all__ = ["Duplex", "Lasting", "Method", "Prompt", "Reply", "Server", "Streamin
 
 
 Reply: TypeAlias = Callable[[bytes | Exception], None]
-"""Takes the answer to a call, or why there is none; once."""
+"""A callback that takes a call's response or error.  Call it once."""
 
 
 @dataclass(frozen=True, slots=True)
 class Prompt:
-    """Answers at once, or says how the answer is made: that is done in a thread then, while others are served."""
+    """A method that returns its response directly, or returns a function that the server runs in a thread to build the response."""
 
     answer: Callable[[bytes], bytes | Callable[[], bytes]]
 
 
 @dataclass(frozen=True, slots=True)
 class Lasting:
-    """Takes time, and goes on whatever becomes of the caller.  The answer is given to a function, perhaps at once."""
+    """A method whose work continues even if the caller disconnects.  It passes its response to a callback, possibly before returning."""
 
     answer: Callable[[bytes, Reply], None]
 
@@ -69,22 +69,22 @@ class Duplex:
 Method: TypeAlias = Prompt | Lasting | Streaming | Duplex
 
 SILENCE = 60.0
-"""Seconds without a byte after which a client is asked for a sign of life."""
+"""Seconds of silence after which a client is pinged."""
 
 PATIENCE = 20.0
-"""Seconds that it has for that, and that a new connection has to say that it speaks HTTP/2."""
+"""Seconds that a client has to answer a ping, or to send its HTTP/2 preface."""
 
 READ = 65536
 CHUNK = 32768
-"""`Server.portion`, by default."""
+"""The default for `Server.portion`."""
 
 UNFINISHED = 16_000_000
-"""Bytes that a connection may have in requests that are not complete."""
+"""Maximum total size in bytes of the incomplete requests on one connection."""
 
 _TOO_MUCH = f"this connection has {UNFINISHED} bytes in unfinished requests"
 
 _TOO_MANY = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
-"""Errors after which a connection waits to be accepted still."""
+"""Errors of `accept` that leave the connection in the backlog."""
 
 _HEADERS = fields_block([(b":status", b"200"), (b"content-type", b"application/grpc")]).replace(b"\0\x07:status\x03200", b"\x88")
 _DONE = fields_block([(b"grpc-status", b"0")])
@@ -92,7 +92,7 @@ _DONE = fields_block([(b"grpc-status", b"0")])
 
 @dataclass(slots=True, eq=False)
 class _Call:
-    """A request and what becomes of it."""
+    """The state of one call."""
 
     stream: int
     path: bytes
@@ -125,14 +125,14 @@ class Wakeup:
 
 
 class Server:
-    """Serves methods by their paths, `/package.Service/Method`.
+    """A server that dispatches calls by path, `/package.Service/Method`.
 
-    `explain` turns an error of a method into the one that the client is told.  If it cannot, the error is a defect: `log` is told, the call
-    ends with INTERNAL, and nothing else does.
+    `explain` converts a method's exception into the error for the client.  If it returns None, the exception is a bug.  The server then
+    logs it and ends only that call, with status INTERNAL.
     """
 
     portion = CHUNK
-    """Bytes of a streamed answer that are written at once, and that may wait for a slow reader."""
+    """Bytes of a streamed response to write at once, and to buffer for a slow reader."""
 
     wakeup_type = Wakeup
 
@@ -146,7 +146,7 @@ class Server:
         self._quiet = trio.Event()
 
     async def serve(self, listeners: Sequence[socket.socket], *, grace: float = 5.0, stop: trio.Event | None = None) -> None:
-        """Serve until `stop`, and then until all that was begun is answered, at most `grace` seconds more.  It closes the listeners."""
+        """Serve until `stop` is set, then close the listeners and give open calls up to `grace` seconds to finish."""
         stop = trio.Event() if stop is None else stop
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch)
@@ -175,7 +175,7 @@ class Server:
                     if error.errno in _TOO_MANY:
                         self.log(f"a connection cannot be accepted: {error.strerror}")
                         await trio.sleep(0.1)
-                    continue  # else it has ended while it waited
+                    continue  # other errors mean that the connection ended in the backlog
                 nursery.start_soon(self._handle, client)
         finally:
             _close(listener)
@@ -187,7 +187,7 @@ class Server:
             client.setblocking(False)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await connection.run()
-        except Exception as error:  # noqa: BLE001  # whatever one client has found, the others go on
+        except Exception as error:  # noqa: BLE001  # a failure on one connection must not affect the others
             self.log(f"defect: a connection failed: {error!r}")
         finally:
             del self.connections[connection]
@@ -196,11 +196,11 @@ class Server:
             _close(client)
 
     def has_one_call(self) -> bool:
-        """Whether there is one client, and it waits for one answer."""
+        """Return whether there is exactly one connection, with exactly one open call."""
         return len(self.connections) == 1 and next(iter(self.connections)).http.open == 1
 
     async def _watch(self) -> None:
-        """Find the clients that have vanished without a word."""
+        """Ping silent clients, and drop those that do not respond."""
         while True:
             await trio.sleep(PATIENCE / 2)
             now = trio.current_time()
@@ -216,11 +216,11 @@ class Server:
                     connection.push()
 
     def expire_at(self, deadline: float) -> None:
-        """A call that is under way has this deadline."""
+        """Register the deadline of a running call."""
         self._expiry.deadline = min(self._expiry.deadline, deadline)
 
     async def _expire(self) -> None:
-        """End calls whose time is over."""
+        """Fail calls as their deadlines pass."""
         while True:
             with self._expiry:
                 await trio.sleep_forever()
@@ -236,13 +236,13 @@ def _close(sock: socket.socket) -> None:
 
 
 class _Connection:
-    """One client."""
+    """The server's end of one client connection."""
 
     def __init__(self, server: Server, client: socket.socket) -> None:
         self.http = Http2(client=False)
         self.heard = trio.current_time()
         self.spoke = False
-        """Whether anything has come since somebody last looked at `heard`."""
+        """Whether data has arrived since `heard` was last updated."""
         self.asked = False
         self.scope = trio.CancelScope()
         self._nursery: trio.Nursery
@@ -253,13 +253,13 @@ class _Connection:
         self._unfinished = 0
         self._writing: trio.Event | None = None
         self._busy = False
-        """Whether what came is being carried out: what is to be written then is written after it, all at once."""
+        """Whether received data is being processed.  Output is held back meanwhile, and then sent in one write."""
         self._gone = False
         self._ended = False
         self._input = server.wakeup_type()
 
     async def run(self) -> None:
-        """Serve the client until it leaves, breaks the protocol, or has no more to expect."""
+        """Serve the client until it disconnects or violates the protocol, or until its last call ends during a shutdown."""
         http, client = self.http, self._socket
         wait = trio.lowlevel.wait_readable
         with self.scope:
@@ -274,7 +274,7 @@ class _Connection:
                     except BlockingIOError:
                         continue
                     except OSError:
-                        self._gone = True  # which is the client's right
+                        self._gone = True  # a client may drop the connection at any time
                         break
                     if not data:
                         break
@@ -296,19 +296,19 @@ class _Connection:
                 await self.flush()
 
     def leave(self) -> None:
-        """Tell the client that no new call is taken here; the connection ends with the last one that is open."""
+        """Send GOAWAY.  The connection closes when its last open call ends."""
         self.http.leave()
         self.push()
 
     def push(self) -> None:
-        """Write what there is to be written, as far as the client takes it; the rest is left to a task."""
+        """Send as much pending output as the socket accepts, and start a task for the rest."""
         if self._busy or self._writing is not None or self._ended:
             return
         self._send()
         if self.http.out:
             self._nursery.start_soon(self.flush)
         elif self._server.ending and self.http.idle:
-            self.scope.cancel()  # it has nothing more to expect
+            self.scope.cancel()  # the server is stopping, and the last call has ended
 
     def _send(self) -> None:
         out = self.http.out
@@ -323,7 +323,7 @@ class _Connection:
             self.scope.cancel()
 
     async def flush(self) -> None:
-        """Write all that there is.  Whoever comes while another task does that waits for it, so that nothing piles up."""
+        """Send all pending output.  If another task is already doing so, wait for it, so that output cannot pile up."""
         if self._writing is not None:
             await self._writing.wait()
             return
@@ -345,7 +345,7 @@ class _Connection:
             self._data(Data(event.stream, b"", event.ended))
             return
         fields = event.fields
-        if fields is self._usual and not event.ended:  # the same header block again, and nothing was wrong with it
+        if fields is self._usual and not event.ended:  # the same header block as before, which already passed the checks
             self._calls[event.stream] = _Call(event.stream, fields[b":path"], inf)
             return
         if not fields.get(b"content-type", b"").startswith(b"application/grpc") or fields.get(b":method") != b"POST":
@@ -400,7 +400,7 @@ class _Connection:
             self._begin(call, self._server.methods[call.path], request)
 
     def _request(self, body: bytes | bytearray, *, ended: bool) -> bytes | None:
-        """The request's message as soon as all of it has come; one that cannot be is refused as early as that is known."""
+        """Return the request message once the stream has ended, or None until then.  Reject an invalid request as early as possible."""
         found = read_message(body, MESSAGE_LIMIT)
         if not ended:
             if self._unfinished > UNFINISHED:
@@ -435,7 +435,7 @@ class _Connection:
         if type(method) is Prompt:
             try:
                 answer = method.answer(request)
-            except Exception as error:  # noqa: BLE001  # a defect of one method is no reason to end the others
+            except Exception as error:  # noqa: BLE001  # a bug in one method must not end other calls
                 self._fail(call, self._told(call, error))
             else:
                 if isinstance(answer, bytes):
@@ -469,7 +469,8 @@ class _Connection:
         self.push()
 
     async def _stream_answer(self, call: _Call, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
-        """Send the messages of a generator.  With `eager` each is sent at once, and otherwise they gather to a portion."""
+        """Send the messages of a generator.  With `eager`, send each one immediately.  Otherwise batch them up to `Server.portion` bytes.
+        """
         http, stream, portion = self.http, call.stream, self._server.portion
         if stream not in self._calls:  # it was reset, or has failed, before this task started
             return
@@ -491,7 +492,7 @@ class _Connection:
         self.push()
 
     async def _progress(self) -> None:
-        """Wait until something was written or, if there is nothing to write, until the client has taken something."""
+        """Flush pending output.  If there is none, wait for input from the client, which may open its window."""
         if self.http.out:
             await self.flush()
         else:
@@ -514,7 +515,7 @@ class _Connection:
             self.http.finish(call.stream, (_HEADERS if call.scope is None else b"") + fields_block(trailers_of(error)))
 
     def _forget(self, stream: int) -> None:
-        """Nobody waits for this call any more."""
+        """Drop a call's state, and cancel its streaming task if it has one."""
         call = self._calls.pop(stream, None)
         if call is not None:
             self._unfinished -= len(call.body)
@@ -523,7 +524,7 @@ class _Connection:
                 call.scope.cancel()
 
     def expire(self, now: float) -> float:
-        """End calls whose time is over; returns the next deadline."""
+        """Fail the calls whose deadline has passed, and return the next deadline."""
         soonest = inf
         for call in tuple(self._calls.values()):
             if call.deadline <= now:

@@ -1,4 +1,4 @@
-"""What gRPC adds to HTTP/2: a status with a message at the end of each call, deadlines, and frames around messages."""
+"""The gRPC layer on top of HTTP/2: status trailers, deadlines and message framing."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ RESPONSE_LIMIT = 4 * 2**20
 """Bytes of the largest message that gRPC clients accept by default.  The public Statehouse client cannot raise this limit."""
 
 MESSAGE_LIMIT = 4_000_000
-"""Bytes of a request's message.  A value that was written with one request should fit into one response."""
+"""Maximum size in bytes of a request message.  A value written with one request should fit into one response."""
 
 
 class Status(IntEnum):
-    """The codes with which a call can end."""
+    """The gRPC status codes."""
 
     OK = 0
     CANCELLED = 1
@@ -41,7 +41,7 @@ class Status(IntEnum):
 
 
 class RpcError(Exception):
-    """A call that ended with another status than OK.  `fields` are what its trailers say besides."""
+    """A call ended with a status other than OK.  `fields` holds additional trailers."""
 
     def __init__(self, status: Status, message: str, fields: Mapping[str, str] = MappingProxyType({})) -> None:
         super().__init__(message)
@@ -53,13 +53,13 @@ class RpcError(Exception):
 # -- status and message -------------------------------------------------------------------------------
 
 _LONGEST = 4000
-"""Bytes of a status message: other clients refuse trailers of more than 8 KiB."""
+"""Maximum size in bytes of a status message.  Other clients reject trailers above 8 KiB."""
 
 _UNSAFE = re.compile(rb"[^ -$&-~]")
 
 
 def trailers_of(error: RpcError) -> list[tuple[bytes, bytes]]:
-    """The fields that end a call with an error; the message is percent-encoded, since fields are ASCII."""
+    """Return the trailers that end a call with `error`.  The message is percent-encoded, because trailers are ASCII."""
     text = error.message
     while len(message := _UNSAFE.sub(lambda found: b"%%%02X" % found.group()[0], text.encode("utf-8", "replace"))) > _LONGEST:
         text = f"{text[: len(text) // 2]}..."
@@ -68,7 +68,7 @@ def trailers_of(error: RpcError) -> list[tuple[bytes, bytes]]:
 
 
 def read_status(fields: Mapping[bytes, bytes]) -> RpcError | None:
-    """The error that a call's last fields tell of; None if it went well."""
+    """Return the error in a call's trailers, or None if the status is OK."""
     code = fields.get(b"grpc-status", b"")
     if code == b"0":
         return None
@@ -85,10 +85,10 @@ _UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-
 
 
 def read_timeout(field: bytes) -> float | None:
-    """Seconds that a `grpc-timeout` gives.
+    """Parse a `grpc-timeout` header into seconds.  Return None if it is empty.
 
     Raises:
-        RpcError: it is none.
+        RpcError: The header is malformed.
     """
     if not field:
         return None
@@ -99,7 +99,7 @@ def read_timeout(field: bytes) -> float | None:
 
 
 def timeout_field(seconds: float) -> bytes:
-    """A time as `grpc-timeout`, in milliseconds where they fit."""
+    """Format seconds as a `grpc-timeout` header, in milliseconds if they fit."""
     milliseconds = max(int(seconds * 1000), 1)
     return b"%dm" % milliseconds if milliseconds < 10**8 else b"%dS" % min(milliseconds // 1000, 10**8 - 1)
 
@@ -108,15 +108,15 @@ def timeout_field(seconds: float) -> bytes:
 
 
 def frame(message: bytes) -> bytes:
-    """A message as it lies in the stream: not compressed, its length, and itself."""
+    """Prefix a message with the flag for "not compressed" and its length."""
     return b"\0" + len(message).to_bytes(4, "big") + message
 
 
 def read_message(body: bytes | bytearray, limit: int, *, start: int = 0) -> tuple[bytes, int] | None:
-    """The message that begins at `start`, and where it ends; None if it is not there as a whole yet.
+    """Return the message at offset `start` and its end offset, or None if it is incomplete.
 
     Raises:
-        RpcError: it is too long, which its first five bytes tell, or compressed.
+        RpcError: The five-byte prefix shows that the message is compressed or exceeds `limit`.
     """
     if len(body) < start + 5:
         return None

@@ -1,18 +1,21 @@
-"""What Statehouse owes its clients: the four rows of the crash table, and what follows from them.
+"""The properties that Statehouse guarantees.
 
-=========================================  ========================================================================================
-crash while idle: nothing is lost          `IdleLosesNothing`: it comes back with the transactions that it had
-crash before the commit: gone whole        `GoneWhole`: of a transaction that was not committed nobody ever sees anything
-crash during the commit: all or nothing    `AllOrNothing`: who sees a part of a transaction sees all of it
-crash after the answer: durable            `Durable(answered, survived)`: what was committed is in the history in the end
-=========================================  ========================================================================================
+Four cover the moments at which the daemon can crash:
 
-Besides, a daemon comes back by itself (`StartsAgain`), answers reads whatever is wrong with writing (`ReadsGoOn`), counts versions
-without gaps (`NoGaps`), and shows the same history and state to everybody (`ReplayIsState`); each record is linearizable
-(`RecordsLinearizable`), and so are transactions as a whole (`Serializable`).
+- While idle: it restarts with the same transactions (`IdleLosesNothing`).
+- Before a commit: no part of the transaction is ever visible (`GoneWhole`).
+- During a commit: the transaction is visible completely or not at all (`AllOrNothing`).
+- After the response: the transaction is in the final history (`Durable(answered, survived)`).
 
-Each transaction writes a number of its own, so a look at a record says who wrote it.  What operations are given and return stands in
-`scenario.py`.
+In addition:
+
+- The daemon restarts without help (`StartsAgain`).
+- Reads work even when writes fail (`ReadsGoOn`).
+- Versions have no gaps (`NoGaps`).
+- All clients see the same history and state (`ReplayIsState`).
+- Each record is linearizable (`RecordsLinearizable`), and transactions are strict serializable (`Serializable`).
+
+Each transaction writes a unique number, so a value identifies its writer.  `scenario.py` defines the operations' arguments and results.
 """
 
 from __future__ import annotations
@@ -55,14 +58,14 @@ RECORDS = ("a:x", "a:y", "b:z")
 
 WRITES = ("write", "stage")
 DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
-"""Kinds of fault after which no single host can keep its promises."""
+"""Fault kinds that destroy durable data, after which a single host cannot keep its guarantees."""
 
 DELAYING = frozenset({"delay", "loss", "reorder", "throttle", "hold", "corrupt"})
-"""Kinds of fault that may keep a client from getting an answer in time, whatever the daemon does."""
+"""Fault kinds that can make a client time out even if the daemon is correct."""
 
 
 class Seen(NamedTuple):
-    """A record at a version, and the transaction that wrote it; the number is None where that deleted it."""
+    """One observed version of a record.  `number` identifies the transaction that wrote it, and is None for a delete."""
 
     record: str
     version: int
@@ -71,23 +74,23 @@ class Seen(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """A transaction of an agent's history."""
+    """One transaction in an agent's history."""
 
     commit_ts: int
     operations: tuple[tuple[str, int, int | None], ...]
 
     @property
     def number(self) -> int | None:
-        """The number of the transaction; None if it only deleted."""
+        """The transaction's unique number, or None if the entry has only deletes."""
         return next((number for _, _, number in self.operations if number is not None), None)
 
     def seen(self) -> Iterator[Seen]:
-        """Its records."""
+        """Iterate over the record versions that the transaction wrote."""
         return (Seen(record, version, number, self.commit_ts) for record, version, number in self.operations)
 
 
 def histories(operation: Operation) -> Iterator[tuple[str, list[Entry]]]:
-    """The histories that an operation was shown, each with its agent."""
+    """Yield (agent, history) for each history that a replay or an audit returned."""
     if operation.ok and operation.function == "replay":
         yield cast("str", operation.argument), [Entry(*entry) for entry in cast("tuple[Any, ...]", operation.result)]
     elif operation.ok and operation.function == "audit":
@@ -96,12 +99,12 @@ def histories(operation: Operation) -> Iterator[tuple[str, list[Entry]]]:
 
 
 def audited(operation: Operation) -> tuple[tuple[str, tuple[Any, ...], tuple[Value, ...], tuple[str, ...]], ...]:
-    """What an audit returned: of each agent its name, its history, the states of its records, and the keys that are listed."""
+    """Return an audit's result: (agent, history, record states, listed keys) for each agent."""
     return cast("tuple[tuple[str, tuple[Any, ...], tuple[Value, ...], tuple[str, ...]], ...]", operation.result)
 
 
 def states(operation: Operation) -> list[Seen]:
-    """The records that an operation read, as they were then."""
+    """Return the record states that a successful read, scan or audit returned."""
     if not operation.ok:
         return []
     rows: tuple[Value, ...] = ()
@@ -116,7 +119,7 @@ def states(operation: Operation) -> list[Seen]:
 
 
 def all_seen(operation: Operation) -> Iterator[Seen]:
-    """All records at all versions that an operation was shown."""
+    """Yield every record version in an operation's result, from both states and histories."""
     yield from (state for state in states(operation) if state.version)
     for _, history in histories(operation):
         for entry in history:
@@ -124,31 +127,31 @@ def all_seen(operation: Operation) -> Iterator[Seen]:
 
 
 def transaction_of(operation: Operation | Invoke) -> tuple[int, tuple[str, ...]]:
-    """Number and changes of a transaction that a client made."""
+    """Return the unique number and the changes of a write operation."""
     return cast("tuple[int, tuple[str, ...]]", operation.argument)
 
 
 def answered(operation: Operation) -> tuple[Value, ...] | None:
-    """The transaction that an operation was told is committed."""
+    """Return the number of an acknowledged write as a 1-tuple, or None for any other operation."""
     return transaction_of(operation)[:1] if operation.function in WRITES and operation.ok else None
 
 
 def survived(operation: Operation) -> tuple[Value, ...] | None:
-    """The transactions that the audit has found."""
+    """Return the transaction numbers that a successful audit found, or None for any other operation."""
     if operation.function != "audit" or not operation.ok:
         return None
     return tuple(entry.number for _, history in histories(operation) for entry in history)
 
 
 class _Monitor:
-    """Looks at each operation as it ends.  `held` says what is true if nothing was wrong."""
+    """A monitor that checks each operation when it ends.  `held` is the reason of a valid verdict."""
 
     held: ClassVar[str]
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.damaged = ""
-        """The first kind of fault that damaged what was durable."""
+        """The kind of the first fault that damaged durable data, or an empty string."""
         self._pairing = Pairing()
 
     def feed(self, event: Event) -> Verdict | None:
@@ -158,7 +161,7 @@ class _Monitor:
         return self.look(operation) if operation is not None else None
 
     def look(self, operation: Operation) -> Verdict | None:
-        """The verdict if this operation cannot be."""
+        """Return an invalid verdict if the operation violates the property, and None otherwise."""
         raise NotImplementedError
 
     def invalid(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
@@ -171,7 +174,7 @@ class _Monitor:
 
 
 class _Sound(_Monitor):
-    """Demands nothing once a disk was made to damage its files."""
+    """A monitor whose property no longer applies once a fault has damaged files."""
 
     def finish(self) -> Verdict:
         return Verdict(self.name, Status.VALID, excused(self.damaged)) if self.damaged else super().finish()
@@ -182,16 +185,16 @@ class _Sound(_Monitor):
 
 @dataclass(frozen=True)
 class StartsAgain:
-    """A daemon never refuses its own files, unless a disk was made to damage them.
+    """The daemon always accepts its own files at startup, unless a fault has damaged them.
 
-    Formula: no host observes `refused` with a DamageError before a fault that damages what is durable.  Evidence: `refused`.  Cost: a
-    look-up per event.
+    Formula: no host observes `refused` with a DamageError before a fault that damages durable data.  Evidence: `refused`.  Cost: a look-up
+    per event.
     """
 
     name: str = "StartsAgain"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Starts(self.name)
 
 
@@ -207,15 +210,15 @@ class _Starts(_Sound):
         return super().feed(event)
 
     def look(self, operation: Operation) -> None:
-        """Only the host tells."""
+        """Ignore operations.  This property depends only on host observations."""
 
 
 @dataclass(frozen=True)
 class IdleLosesNothing:
-    """A daemon that dies while it commits nothing comes back with the transactions that it had, and no others.
+    """A daemon that crashes while no commit is running restarts with exactly the transactions that it had.
 
-    Formula: the `commit_ts` that a host observes as `recovered` is the one that it had observed as `committed`; or up to as many more as
-    were `pending` then, in a crash during a commit.  With `synced` off it may be less after a power loss.  Evidence: `lost`, `appeared`.
+    Formula: the `commit_ts` that a host observes as `recovered` equals the last one that it observed as `committed`.  After a crash during
+    a commit, it may be higher by up to `pending`.  If `synced` is False, it may be lower after a power loss.  Evidence: `lost`, `appeared`.
     Cost: a look-up per event.
     """
 
@@ -223,12 +226,12 @@ class IdleLosesNothing:
     synced: bool = True
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Idle(self.name, synced=self.synced)
 
 
 class _Had(NamedTuple):
-    """What a daemon told last: `committed`, how many were `pending`, and the event.  `sure` is how much of it a crash must leave."""
+    """A daemon's last observation of `committed` and `pending`, with its event index.  `sure` transactions must survive a crash."""
 
     committed: int
     pending: int
@@ -271,23 +274,23 @@ class _Idle(_Sound):
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
     def look(self, operation: Operation) -> None:
-        """Only the host tells."""
+        """Ignore operations.  This property depends only on host observations."""
 
 
 @dataclass(frozen=True)
 class DamageIsTold:
-    """A flipped bit, a cut file or a deleted file costs no transaction silently: the daemon refuses to start, or has them all.
+    """A flipped bit, a truncated file or a deleted file loses no transaction silently: the daemon refuses to start, or has them all.
 
-    What rots in the last record of the log cannot be told from a write that a crash interrupted; so that much may be missing.
+    Corruption of the log's last record looks like a torn write, so that record may be lost.
 
-    Formula: after exactly one such fault, the `commit_ts` that a host with an event log observes as `recovered` is at least what it had.
-    After a flipped bit it is at least what it had before its last commit.  Evidence: `silent`.  Cost: a look-up per event.
+    Formula: after exactly one such fault, a host with an event log observes a `recovered` that is at least its earlier `commit_ts`.  After
+    a flipped bit, the bound is the `commit_ts` before its last commit.  Evidence: `silent`.  Cost: a look-up per event.
     """
 
     name: str = "DamageIsTold"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Told(self.name)
 
 
@@ -307,7 +310,7 @@ class _Told(_Monitor):
         self.strikes: list[tuple[str, float]] = []
         """The kind and the time of each damaging fault."""
         self.had: dict[str, tuple[int, int, int]] = {}
-        """By host: what was committed before the last commit, what is committed, and the event that told it."""
+        """For each host: the `commit_ts` before the last commit, the current `commit_ts`, and the index of the event that reported it."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail["fault"] in DAMAGING:
@@ -329,7 +332,7 @@ class _Told(_Monitor):
         return None
 
     def look(self, operation: Operation) -> None:
-        """Only the host tells."""
+        """Ignore operations.  This property depends only on host observations."""
 
 
 @dataclass(frozen=True)
@@ -376,16 +379,16 @@ class _Finishing(_Monitor):
 
 @dataclass(frozen=True)
 class GoneWhole:
-    """Of a transaction that was not committed nobody ever sees anything.
+    """No client ever sees any part of a transaction that was not committed.
 
-    Formula: no read, list or replay shows a number whose transaction was abandoned, or failed as its client was told.  Evidence:
+    Formula: no read, list or replay returns the number of a transaction that was abandoned or was reported as failed.  Evidence:
     `uncommitted`.  Cost: a look-up per record that is read.
     """
 
     name: str = "GoneWhole"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Gone(self.name)
 
 
@@ -418,17 +421,21 @@ class _Gone(_Monitor):
 
 @dataclass(frozen=True)
 class AllOrNothing:
-    """Who sees a part of a transaction sees all of it, and it was applied once.
+    """Transactions are atomic: a client that sees part of one sees all of it, and none is applied twice.
 
-    Formula: an entry of a history has exactly the changes of its transaction to that agent's records, and no transaction has two entries;
-    in the audit a transaction stands in the histories of all agents that it changed, with one `commit_ts`; if a list shows a record as a
-    transaction has written it, it shows no other record as it was before that.  Evidence: `part`, `twice`.  Cost: linear in what is read.
+    Formula:
+
+    - A history entry has exactly its transaction's changes to that agent's records, and no transaction has two entries.
+    - In the audit, a transaction is in the history of every agent that it changed, with the same `commit_ts`.
+    - A scan that shows one write of a transaction shows no older version of another record that the transaction changed.
+
+    Evidence: `part`, `twice`.  Cost: linear in the size of the results.
     """
 
     name: str = "AllOrNothing"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Parts(self.name)
 
 
@@ -464,7 +471,7 @@ class _Parts(_Monitor):
         return self.listed(operation) if operation.function == "scan" else None
 
     def differs(self, agent: str, entry: Entry, changes: Sequence[str]) -> str:
-        """What an agent's history shows of a transaction, and what that was to change there."""
+        """Describe how a history entry differs from the changes that the client requested."""
         found = ", ".join(
             f"{record} deleted" if value is None else record if value == entry.number else f"{record} = {value}"
             for record, _, value in entry.operations
@@ -475,7 +482,7 @@ class _Parts(_Monitor):
         return f"the history of {agent} has {found or 'nothing'} in {which}, which {should}"
 
     def across(self, operation: Operation, found: dict[str, dict[int, int]]) -> Verdict | None:
-        """The histories of all agents, side by side."""
+        """Check that each transaction has the same `commit_ts` in the history of every agent that it changed."""
         for where, places in found.items():
             for number, commit_ts in places.items():
                 for name in self.changes[number]:
@@ -490,7 +497,7 @@ class _Parts(_Monitor):
         return None
 
     def listed(self, operation: Operation) -> Verdict | None:
-        """All records of an agent, at one moment."""
+        """Check that a scan shows no transaction partially applied."""
         shown = {state.record: state for state in states(operation)}
         for state in shown.values():
             for name in self.changes.get(state.number or 0, ()):
@@ -503,15 +510,15 @@ class _Parts(_Monitor):
 
 @dataclass(frozen=True)
 class NoGaps:
-    """Versions of a record are 1, 2, 3, ... in every history, and `commit_ts` rises.
+    """In every history, the versions of each record are 1, 2, 3, ... and `commit_ts` increases.
 
-    Evidence: `gap`, `order`.  Cost: linear in what is replayed.
+    Evidence: `gap`, `order`.  Cost: linear in the size of the replays.
     """
 
     name: str = "NoGaps"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Gaps(self.name)
 
 
@@ -536,17 +543,17 @@ class _Gaps(_Monitor):
 
 @dataclass(frozen=True)
 class ReplayIsState:
-    """There is one history: a version of a record is the same to everybody for ever, and replaying all of them gives the present state.
+    """All clients see one history: a version of a record never changes, and replaying the history gives the current state.
 
-    Formula: for each record and version all reads, lists and replays show one number and one `commit_ts`; and in the audit each record
-    is as the last entry that changed it says, and those that exist are listed.  Evidence: `rewritten`, `state`.  Cost:
-    linear in what is read.
+    Formula: all reads, lists and replays agree on the number and `commit_ts` of each record version.  In the audit, each record matches the
+    last entry that changed it, and exactly the existing records are listed.  Evidence: `rewritten`, `state`.  Cost: linear in the size of
+    the results.
     """
 
     name: str = "ReplayIsState"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _OneHistory(self.name)
 
 
@@ -585,23 +592,23 @@ class _OneHistory(_Monitor):
 
 
 def _written(seen: Seen) -> str:
-    """What a version holds, and since when."""
+    """Describe the value and `commit_ts` of a record version."""
     return f"{'without a value' if seen.number is None else f'number {seen.number}'} (commit_ts {seen.commit_ts})"
 
 
 @dataclass(frozen=True)
 class ReadsGoOn:
-    """Reading works whatever is wrong with writing: the daemon refuses no read, and answers while its disk is full.
+    """Reads work even when writes fail: the daemon rejects no read, and responds while its disk is full.
 
-    Formula: no read, list or replay ends `fail`, unless a disk was made to fail at reading, or to damage files; and none ends `info` if
-    from 1 s before it on nothing but full disks troubled the host, and no fault has delayed its messages.  Evidence: `refused`,
-    `unanswered`.  Cost: constant per event.
+    Formula: no read, list or replay ends with `fail`, unless a fault caused read errors or damaged files.  None ends with `info` if full
+    disks were the host's only fault from 1 s before the call, and no fault has delayed messages.  Evidence: `refused`, `unanswered`.  Cost:
+    constant per event.
     """
 
     name: str = "ReadsGoOn"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Reads(self.name)
 
 
@@ -612,9 +619,9 @@ class _Reads(_Sound):
         super().__init__(name)
         self.full = False
         self.delayed = False
-        """Whether a fault has delayed messages; the history does not say until when."""
+        """Whether a fault has delayed messages.  The history does not record when such a fault ends."""
         self.troubled = 0.0
-        """When the host was last in any other trouble."""
+        """The last time at which anything other than a full disk affected the host."""
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike":
@@ -648,19 +655,19 @@ class _Reads(_Sound):
 class RecordsLinearizable:
     """Each record is a linearizable register that counts its versions.
 
-    A transaction is one write to each record that it changed, a list or a replay one read of each.  The verdict and its evidence are
-    those of `Linearizable(VersionedRegister())` for the first record that is none.  Cost: log-linear.
+    A transaction counts as one write to each record that it changed.  A scan or a replay counts as one read of each record.  The verdict
+    and its evidence are those of `Linearizable(VersionedRegister())` for the first record that does not pass.  Cost: log-linear.
     """
 
     name: str = "RecordsLinearizable"
     functions: ClassVar[frozenset[str] | None] = None
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks whenever the history has doubled."""
+        """Return a fresh monitor, which checks the history each time that it has doubled."""
         return Collecting(self, growth=2)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations."""
+        """Check each record's operations for linearizability, and return the verdict."""
         parts: dict[str, list[Operation]] = {record: [] for record in RECORDS}
         for operation in operations:
             if operation.function in WRITES:
@@ -680,7 +687,7 @@ class RecordsLinearizable:
 
 
 def latest(operation: Operation) -> list[Seen]:
-    """Each record that an operation read, as it was then; a history says it of all records of its agent."""
+    """Return the latest version of each record that an operation read.  A replay reads all records of its agent."""
     if operation.function != "replay":
         return states(operation)
     names = [record for record in RECORDS if record.startswith(cast("str", operation.argument))]
@@ -695,22 +702,22 @@ def latest(operation: Operation) -> list[Seen]:
 
 @dataclass(frozen=True)
 class Serializable:
-    """Transactions are strict serializable, as `Isolation` finds out.
+    """Transactions are strict serializable, as checked by the `Isolation` property.
 
-    A record is a list to which each change appends, and who reads version n has read the first n of them, in the order that the longest
-    history shows.  Verdict and evidence are those of `Isolation("strict-serializable", "list-append")`.  Cost: that of the longest
-    history for each read.
+    Each record is modelled as a list to which every change appends.  A read of version n returns the first n changes, in the order of the
+    longest replayed history.  Verdict and evidence are those of `Isolation("strict-serializable", "list-append")`.  Cost: the length of the
+    longest history for each read.
     """
 
     name: str = "Serializable"
     functions: ClassVar[frozenset[str] | None] = None
 
     def start(self) -> Monitor:
-        """A fresh monitor, which looks at the end."""
+        """Return a fresh monitor, which checks the history at the end of the run."""
         return Collecting(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
-        """The verdict on these operations."""
+        """Convert the operations to list-append transactions, and return the verdict on those."""
         replayed = [(operation, _lists(operation)) for operation in operations]
         lists: dict[str, tuple[int, ...]] = dict.fromkeys(RECORDS, ())
         for _, own in replayed:
@@ -737,7 +744,7 @@ class Serializable:
 
 
 def _lists(operation: Operation) -> dict[str, tuple[int, ...]]:
-    """The changes of each record that an operation has replayed, by the number of the transaction, negative where it deleted."""
+    """Return, for each replayed record, the numbers of the transactions that changed it.  A delete is a negative number."""
     found: dict[str, list[int]] = {}
     for _, history in histories(operation):
         for entry in history:

@@ -48,10 +48,10 @@ __all__ = [
 
 SERVICE = "statehouse.v1.StatehouseService"
 ERROR, COMMIT_TS = "statehouse-error", "statehouse-commit-ts"
-"""Fields of trailers that tell our own client more about an error."""
+"""Names of the trailers that give Killpoint's client details of an error."""
 
 _FRAMING = 6
-"""Bytes for the tag and the length of a nested message, at most."""
+"""Maximum size in bytes of the tag and the length of a nested message."""
 
 
 # -- the messages -------------------------------------------------------------------------------------
@@ -59,19 +59,19 @@ _FRAMING = 6
 
 @dataclass(slots=True)
 class Empty:
-    """Requests and answers without any field."""
+    """A request or response without fields."""
 
 
 @dataclass(slots=True)
 class HealthResponse:
-    """How the daemon is."""
+    """The daemon's health status."""
 
     status: str = ""
 
 
 @dataclass(slots=True)
 class VersionResponse:
-    """Which daemon it is."""
+    """The daemon's version and Git commit."""
 
     version: str = ""
     git_sha: str = ""
@@ -79,21 +79,21 @@ class VersionResponse:
 
 @dataclass(slots=True)
 class BeginRequest:
-    """Begin a transaction that expires after a time."""
+    """A request to begin a transaction that expires after `timeout_ms`."""
 
     timeout_ms: int | None = None
 
 
 @dataclass(slots=True)
 class BeginResponse:
-    """The id of the transaction."""
+    """The id of a new transaction."""
 
     txn_id: str = ""
 
 
 @dataclass(slots=True)
 class WriteRequest:
-    """Stage a write."""
+    """A request to stage a write."""
 
     txn_id: str = ""
     namespace: str = ""
@@ -104,7 +104,7 @@ class WriteRequest:
 
 @dataclass(slots=True)
 class DeleteRequest:
-    """Stage a delete."""
+    """A request to stage a delete."""
 
     txn_id: str = ""
     namespace: str = ""
@@ -114,28 +114,28 @@ class DeleteRequest:
 
 @dataclass(slots=True)
 class CommitRequest:
-    """Commit a transaction."""
+    """A request to commit a transaction."""
 
     txn_id: str = ""
 
 
 @dataclass(slots=True)
 class CommitResponse:
-    """The place of the transaction among all that were committed."""
+    """The transaction's position in the commit order."""
 
     commit_ts: int = 0
 
 
 @dataclass(slots=True)
 class AbortRequest:
-    """Give a transaction up."""
+    """A request to abort a transaction."""
 
     txn_id: str = ""
 
 
 @dataclass(slots=True)
 class ReadRequest:
-    """Read a record: now, or (GetStateAtVersion) at a version."""
+    """A request to read a record.  Only GetStateAtVersion uses `version`."""
 
     namespace: str = ""
     agent_id: str = ""
@@ -145,7 +145,7 @@ class ReadRequest:
 
 @dataclass(slots=True)
 class StateResponse:
-    """A record."""
+    """The state of a record."""
 
     value: dict[str, Any] | None = None
     version: int = 0
@@ -155,14 +155,14 @@ class StateResponse:
 
 @dataclass(slots=True)
 class KeysResponse:
-    """The keys of an agent."""
+    """The keys of an agent's records."""
 
     keys: list[str] = field(default_factory=list)
 
 
 @dataclass(slots=True)
 class ScanRequest:
-    """Read all records of an agent whose keys begin alike; ListKeys leaves the prefix out."""
+    """A request for an agent's records whose keys start with `prefix`.  ListKeys omits the prefix."""
 
     namespace: str = ""
     agent_id: str = ""
@@ -188,7 +188,7 @@ class ScanResponse:
 
 @dataclass(slots=True)
 class ReplayRequest:
-    """Ask for the events of an agent; both ends are included."""
+    """A request for an agent's transactions from `start_ts` to `end_ts` inclusive."""
 
     namespace: str = ""
     agent_id: str = ""
@@ -198,7 +198,7 @@ class ReplayRequest:
 
 @dataclass(slots=True)
 class Operation:
-    """A write, or a delete if there is no value."""
+    """One change in a replayed transaction.  `value` is None for a delete."""
 
     key: str = ""
     value: dict[str, Any] | None = None

@@ -1,8 +1,8 @@
-"""Planted bugs: Statehouse as it would be if one rule of storage had been forgotten.
+"""Planted bugs: variants of Statehouse that each break one rule.
 
-Each is a small variant of one class of the daemon, found here and not behind a switch in the daemon.  A docstring tells the bug's story
-and, in its last line, the minimal trigger: the shortest schedule known to expose it, in actions.  Nearly all concern the event log, and
-show only where a schedule's `storage` is `log`.
+Each bug subclasses a part of the daemon, so the daemon itself has no switches for them.  Each docstring explains the bug and ends with its
+minimal trigger, which is the shortest schedule known to expose it.  Most bugs are in the event log, and appear only if the schedule's
+`storage` is `log`.
 """
 
 from __future__ import annotations
@@ -52,31 +52,31 @@ __all__ = [
 
 
 class AnswerBeforeFsync(StatehouseScenario):
-    """A commit is answered when it is written, and synced some time later.
+    """A commit is acknowledged after the write, without waiting for fsync.
 
-    Somebody moved the fsync off the critical path, and benchmarks doubled.  A process kill does no harm, as the kernel has the record.
-    A power loss takes what a client was told is safe.
+    Taking fsync off the critical path doubles the benchmark results.  A process kill does no harm, because the kernel has the record.  A
+    power loss loses acknowledged commits.
 
     Minimal trigger: 2 actions (write; the host loses power).
     """
 
     minimal: ClassVar[int] = 2
 
-    class engine(SimulatedEngine):  # noqa: N801  # the attribute that it overrides
-        """With the late sync."""
+    class engine(SimulatedEngine):  # noqa: N801  # named after the attribute that it overrides
+        """An engine whose log does not sync commits."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """With the late sync."""
+            """A log that does not sync commits."""
 
             def make_durable(self) -> None:
-                """Left to the kernel."""
+                """Skip the fsync."""
 
 
 class RecordPerChange(StatehouseScenario):
-    """A transaction is as many records in the log as it has changes.
+    """A transaction is logged as one record per change.
 
-    That is how the log was before there were transactions, and reading puts together what belongs together.  Nobody thought of a crash
-    between two of the records: half of the transaction is there for good.
+    The log predates transactions, and recovery merges records with the same `commit_ts`.  A crash between two of those records leaves half
+    of the transaction applied permanently.
 
     Minimal trigger: 2 actions (write of two records; the daemon dies between the two).
     """
@@ -84,17 +84,17 @@ class RecordPerChange(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the old log."""
+        """An engine whose log splits transactions."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """With a record for each change."""
+            """A log with one record per change."""
 
             def writes(self, transactions: Sequence[Transaction]) -> Sequence[Sequence[bytes]]:
-                """One for each change."""
+                """Return a separate write for each change."""
                 return [[pack(replace(one, operations=(change,)))] for one in transactions for change in one.operations]
 
             def join(self, records: Sequence[Transaction]) -> Sequence[Transaction]:
-                """The changes that follow each other make the transaction."""
+                """Merge the records with the same `commit_ts` into one transaction."""
                 whole: dict[int, Transaction] = {}
                 for one in records:
                     before = whole[one.commit_ts].operations if one.commit_ts in whole else ()
@@ -103,9 +103,9 @@ class RecordPerChange(StatehouseScenario):
 
 
 class SnapshotLabelledOld(StatehouseScenario):
-    """A snapshot is labelled with the transaction before the last one in it.
+    """A snapshot is labelled with the transaction before its last one.
 
-    The label was taken before the state was.  The next start replays a transaction that the snapshot has already.
+    The label is read before the state is copied.  The next start replays a transaction that the snapshot already contains.
 
     Minimal trigger: 2 actions (write, which makes a snapshot due; the daemon dies).
     """
@@ -113,17 +113,18 @@ class SnapshotLabelledOld(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the old label."""
+        """An engine that mislabels snapshots."""
 
         def snapshot_label(self, records: Records) -> int:
-            """One too early."""
+            """Return a `commit_ts` that is too low by one."""
             return records.commit_ts - 1
 
 
 class LogCutBeforeArchive(StatehouseScenario):
-    """The log is cut as soon as the snapshot is written, and what was cut off is archived after that.
+    """The log is truncated right after the snapshot, before its transactions are archived.
 
-    The state is safe in the snapshot, so the log seemed free to go.  But it is the only copy of the history until the archive is durable.
+    The snapshot protects the current state, so the log looks expendable.  But the log is the only copy of the history until the archive is
+    durable.
 
     Minimal trigger: 4 actions (three writes, which fill a segment and make a snapshot due; the daemon dies when it has cut the log).
     """
@@ -131,16 +132,16 @@ class LogCutBeforeArchive(StatehouseScenario):
     minimal: ClassVar[int] = 4
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the hasty compaction."""
+        """An engine whose log compacts in the wrong order."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """First the cut, then the archive."""
+            """A log that truncates before it archives."""
 
             def archive(self, commit_ts: int) -> None:
-                """Later."""
+                """Do nothing.  `compact` writes the archive too late."""
 
             def compact(self, commit_ts: int) -> None:
-                """Cut, then archive what is still in memory."""
+                """Truncate the log, then archive the transactions from memory."""
                 covered = self._covered(commit_ts)
                 if covered:
                     self.cut(commit_ts)
@@ -148,10 +149,10 @@ class LogCutBeforeArchive(StatehouseScenario):
 
 
 class LeftoverTrusted(StatehouseScenario):
-    """A start takes all that archives have, and then all that the log has.
+    """Recovery loads all archives and then the whole log, without skipping duplicates.
 
-    A compaction moves events from the log to an archive, so no event should stand in both.  But the log drops whole segments only, and a
-    compaction that was interrupted has dropped none.
+    Compaction moves events from the log to an archive, so no event seems to be in both.  But the log drops only whole segments, and an
+    interrupted compaction drops none.
 
     Minimal trigger: 2 actions (write, which makes a snapshot due; the daemon dies).
     """
@@ -159,20 +160,21 @@ class LeftoverTrusted(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the trusting log."""
+        """An engine whose log loads archived events again."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Compares nothing."""
+            """A log that does not skip archived events."""
 
-            def unarchived(self, transactions: Sequence[Transaction], archived: int) -> Sequence[Transaction]:  # noqa: ARG002  # that is the bug
-                """All of them."""
+            # ignoring `archived` is the bug
+            def unarchived(self, transactions: Sequence[Transaction], archived: int) -> Sequence[Transaction]:  # noqa: ARG002
+                """Return all transactions, including archived ones."""
                 return transactions
 
 
 class ReplayRepeatsLast(StatehouseScenario):
-    """A start carries out the last transaction of the log twice.
+    """Recovery applies the last transaction of the log twice.
 
-    The loop ends by looking at the last event once more, to know its `commit_ts`.  Values are the same afterwards, and versions are not.
+    The replay loop processes the last event once more to get its `commit_ts`.  The values stay correct, but the versions are too high.
 
     Minimal trigger: 2 actions (write; the daemon dies).
     """
@@ -180,13 +182,13 @@ class ReplayRepeatsLast(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that loop."""
+        """An engine whose recovery repeats the last event."""
 
         class recovery_type(Recovery):  # noqa: N801
-            """With that loop."""
+            """A recovery that repeats the last event."""
 
             def replay(self, records: Records) -> int:
-                """All events, and the last one again."""
+                """Replay all events, then apply the last one again."""
                 replayed = super().replay(records)
                 for last in self._storage.since(records.commit_ts - 1) if replayed else ():
                     for change in last.operations:
@@ -196,10 +198,10 @@ class ReplayRepeatsLast(StatehouseScenario):
 
 
 class FsyncRetried(StatehouseScenario):
-    """An fsync that fails is tried again, and the second one succeeds.
+    """A failed fsync is ignored, on the assumption that the next one will cover it.
 
-    It succeeds because the kernel has marked the pages as clean: there is nothing left to write, and nothing was written.  The next power
-    loss takes the record (PostgreSQL learnt this in 2018).
+    The next fsync succeeds without writing those pages, because the kernel has marked them clean.  A later power loss loses the record.
+    PostgreSQL found this bug in 2018.
 
     Minimal trigger: 3 actions (a disk that cannot sync; write; the host loses power).
     """
@@ -207,19 +209,19 @@ class FsyncRetried(StatehouseScenario):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the second attempt."""
+        """An engine whose log ignores fsync errors."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """With the second attempt."""
+            """A log that ignores fsync errors."""
 
             wal_type = Patient
 
 
 class PartialRecordKept(StatehouseScenario):
-    """What a full disk has taken of a record stays in the log, and the next record is written behind it.
+    """A partial record from a full disk stays in the log, and the next record is appended after it.
 
-    Segments were full of zeros before they were used, which looked like writing everything twice.  Now they grow, and may end with half a
-    record.  A start reads up to there and no further.
+    Preallocating segments with zeros looks like writing everything twice, so segments grow instead.  A segment can then contain half a
+    record, and recovery stops reading there.
 
     Minimal trigger: 5 actions (write; a full disk; write; write when there is space; the daemon dies).
     """
@@ -227,16 +229,16 @@ class PartialRecordKept(StatehouseScenario):
     minimal: ClassVar[int] = 5
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine whose log keeps partial records."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """With segments that grow."""
+            """A log whose segments grow."""
 
             class wal_type(SegmentedLog):  # noqa: N801
-                """Writes where the file ends, whether there is room or not."""
+                """A write-ahead log that appends without reserving space."""
 
                 def append(self, records: Sequence[bytes]) -> int:
-                    """Go on behind whatever is there."""
+                    """Append, and leave any partial record in place after an error."""
                     segment = self._segments[-1]
                     frames = encode_frames(records, self._next, self._durable, self._end, segment.seed)
                     try:
@@ -251,9 +253,10 @@ class PartialRecordKept(StatehouseScenario):
 
 
 class RecoveryNotIdempotent(StatehouseScenario):
-    """A start writes the log anew, and removes the old one first.
+    """Recovery deletes the log and then rewrites it.
 
-    That was to get rid of torn records.  It works unless a start is interrupted; but a host that has just crashed often does so again.
+    The rewrite is meant to remove torn records.  It loses data if recovery is interrupted, and a host that has just crashed often crashes
+    again.
 
     Minimal trigger: 3 actions (write; the daemon dies, and again while it starts).
     """
@@ -261,13 +264,13 @@ class RecoveryNotIdempotent(StatehouseScenario):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine whose log is rewritten at startup."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Tidies up when it is opened."""
+            """A log that rewrites itself when it is opened."""
 
             def open(self, committed: int) -> None:
-                """Remove, then write."""
+                """Open the log, delete its segments, and write them again."""
                 super().open(committed)
                 EndMark(self._end).save(End())
                 for path in self._directory.iterdir():
@@ -278,9 +281,10 @@ class RecoveryNotIdempotent(StatehouseScenario):
 
 
 class ShortReadIsEnd(StatehouseScenario):
-    """The log is read with one call, and what that returns is taken for all of it.
+    """The log is read with one call, and a short read is treated as the end of the file.
 
-    A read may return less than there is, and returns no more than a buffer holds.  In tests no log was longer than the buffer.
+    A read may return fewer bytes than the file has, and never more than the buffer holds.  Tests with logs smaller than the buffer miss the
+    bug.
 
     Minimal trigger: 3 actions (two writes; the daemon dies).
     """
@@ -288,23 +292,23 @@ class ShortReadIsEnd(StatehouseScenario):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine whose log stops after a short read."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """With that file."""
+            """A log that stops after a short read."""
 
             class wal_type(SegmentedLog):  # noqa: N801
-                """Reads once."""
+                """A write-ahead log that reads one buffer of each segment."""
 
                 def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
-                    """The first 2048 bytes."""
+                    """Parse only the first 2048 bytes."""
                     return super().survey(data[:2048], segment, until)
 
 
 class CommitAppliedAgain(StatehouseScenario):
-    """The ids of committed transactions are forgotten when the daemon ends.
+    """The ids of committed transactions are forgotten at a restart.
 
-    A client whose answer was lost in the crash asks again, as it should, and the daemon takes that for a new transaction.
+    A client whose response was lost in the crash retries the commit, as it should.  The daemon applies the retry as a new transaction.
 
     Minimal trigger: 2 actions (write; the daemon dies before it answers, and is back at once).
     """
@@ -312,21 +316,21 @@ class CommitAppliedAgain(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine that forgets transaction ids at a restart."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Knows events, and no ids."""
+            """A log that reports no transaction ids."""
 
-            def recent(self, number: int) -> Iterator[tuple[str, int]]:  # noqa: ARG002  # it never gives any
-                """None."""
+            def recent(self, number: int) -> Iterator[tuple[str, int]]:  # noqa: ARG002  # no ids are returned
+                """Return no ids."""
                 return iter(())
 
 
 class DamageTakenForTornTail(RottingDisk):
-    """The first record that cannot be read is taken for the end of the log, and what follows it is written over.
+    """The first unreadable record is treated as the end of the log, and later records are overwritten.
 
-    That is right for a write that a crash interrupted, which is always the last one.  Nobody looked whether anything valid follows.  The
-    mark of the last commit would tell, but a power loss takes it.
+    That is correct for a torn write, which is always the last one.  But recovery does not check for valid records after it.  The commit
+    mark would reveal the loss, but a power loss can set the mark back.
 
     Minimal trigger: 4 actions (two writes; a bit of the first flips; the host loses power).
     """
@@ -334,19 +338,18 @@ class DamageTakenForTornTail(RottingDisk):
     minimal: ClassVar[int] = 4
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine whose log treats damage as a torn tail."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Refuses nothing that begins well."""
+            """A log that treats damage as a torn tail."""
 
             wal_type = EndsEarly
 
 
 class CompactionForgetsLateCommits(StatehouseScenario):
-    """What the log keeps after a compaction is found out before the archive is written.
+    """Compaction decides which transactions to keep before it writes the archive.
 
-    Writing it takes time, so the list was made first, while the log was at hand.  Whoever commits meanwhile is told that all is well, and
-    no replay ever shows it.
+    Writing the archive takes time, and commits continue meanwhile.  Those commits are acknowledged, but are missing from replays.
 
     Minimal trigger: 3 actions (the disk is slow; write, which makes a snapshot due; write, while the archive is written).
     """
@@ -354,21 +357,21 @@ class CompactionForgetsLateCommits(StatehouseScenario):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With the hasty log."""
+        """An engine whose log drops commits made during compaction."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Makes its list first."""
+            """A log that lists the transactions to keep too early."""
 
             _kept: tuple[Transaction, ...] = ()
 
             def archive(self, commit_ts: int) -> None:
-                """What follows stays."""
+                """Remember the transactions after `commit_ts`, then write the archive."""
                 tail = self._view[1]
                 self._kept = tuple(tail.transactions[commit_ts - tail.base :])
                 super().archive(commit_ts)
 
             def cut(self, commit_ts: int) -> None:
-                """Only that."""
+                """Truncate the log, and keep only the transactions that `archive` remembered."""
                 super().cut(commit_ts)
                 tail = Tail(commit_ts)
                 tail.add(self._kept)
@@ -376,10 +379,10 @@ class CompactionForgetsLateCommits(StatehouseScenario):
 
 
 class UndecidedIsAborted(StatehouseScenario):
-    """A transaction of which the disk does not say whether it was written is noted as aborted.
+    """A transaction with an unknown outcome is recorded as aborted.
 
-    The write failed, and what has failed is over: the client is told so when it asks again, and does everything anew.  But the record may
-    be whole, and the next start takes it in.
+    The write returned an error, so a client that retries the commit gets a failure and repeats its work.  But the record may be complete on
+    disk, and the next start recovers it.
 
     Minimal trigger: 3 actions (a disk that cannot sync; write; the daemon dies).
     """
@@ -387,21 +390,21 @@ class UndecidedIsAborted(StatehouseScenario):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that memory."""
+        """An engine without an undecided state."""
 
         class transactions_type(Transactions):  # noqa: N801
-            """Knows committed and aborted, and nothing between."""
+            """A transaction table without an undecided state."""
 
             def undecided(self, txn_id: str) -> None:
-                """Aborted."""
+                """Record the transaction as aborted."""
                 self._fail(txn_id, "aborted")
 
 
 class DeadlineAfterCommit(StatehouseScenario):
-    """Whether a transaction has expired is looked at again when it is durable.
+    """A transaction's deadline is checked again after the transaction is durable.
 
-    A deadline is a deadline, also for the disk.  The client is told that nothing of its transaction is kept, does it again, and it is there
-    twice.
+    If the disk is slow, the client gets an expiry error for a transaction that was committed.  The client repeats the work, which is then
+    applied twice.
 
     Minimal trigger: 2 actions (the disk is slow; stage, with little time).
     """
@@ -409,10 +412,10 @@ class DeadlineAfterCommit(StatehouseScenario):
     minimal: ClassVar[int] = 2
 
     class engine(SimulatedEngine):  # noqa: N801
-        """Strict to the end."""
+        """An engine that checks deadlines after the write."""
 
         def succeed(self, batch: list[Any], transactions: list[Transaction], changes: Changes | None) -> None:
-            """Tell those whose time is over so."""
+            """Apply the transactions, but report the late ones as expired."""
             for item in batch:
                 if trio.current_time() > item.staged.deadline:
                     item.told = partial(_expired, item.told, item.staged.txn_id)
@@ -434,10 +437,10 @@ class NewestSegmentNotMissed(LostFiles):
     minimal: ClassVar[int] = 3
 
     class engine(SimulatedEngine):  # noqa: N801
-        """With that log."""
+        """An engine whose log ignores its end mark."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """Trusts the directory."""
+            """A log that ignores its end mark."""
 
             wal_type = IgnoresMark
 
@@ -460,12 +463,12 @@ class OneStreamWoken(SharedConnection):
     minimal: ClassVar[int] = 2
 
     class service(Service):  # noqa: N801
-        """With that server."""
+        """A service whose server loses wake-ups."""
 
         event_limit = EVENT_LIMIT
 
         class server_type(Server):  # noqa: N801
-            """Remembers one waiter."""
+            """A server that wakes only the last waiting stream."""
 
             wakeup_type = _LastWaiterOnly
 
@@ -481,6 +484,6 @@ class CommitNeverSplit(SharedConnection):
     minimal: ClassVar[int] = 2
 
     class service(Service):  # noqa: N801
-        """Knows nothing of the clients' limit."""
+        """A service that ignores the clients' message size limit."""
 
         event_limit = 2**31

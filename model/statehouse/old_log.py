@@ -1,14 +1,12 @@
-"""The event log in one file, `events.wal`, as earlier versions keep it.  It is read once, and what it has goes on in segments.
+"""Read `events.wal`, the single-file event log of earlier versions, so that it can be converted to segments.
 
-Its first record is a `Head`, which says where it begins; each further one holds the transactions of one group commit.  The file grows by
-blocks of zeros, so that three things can be told apart:
+The first record is a `Head`.  Each later record holds the transactions of one group commit.  The file grows in blocks of zeros, which
+distinguishes three endings:
 
-=======================================  ============================================================================================
-zeros behind the last frame              the normal end
-a broken frame, length a whole block     a write that a crash interrupted: it was never acknowledged, and is dropped
-no whole number of blocks                zeros may be missing, which harms nothing.  If frames may be missing somebody cut the file:
-                                         that is damage, and no torn write
-=======================================  ============================================================================================
+- Zeros after the last frame are the normal end.
+- A broken frame in a file of whole blocks is a torn write.  It was never acknowledged, and is dropped.
+- A length that is not a multiple of the block size means that the file was truncated.  That is harmless if only zeros are missing.  It is
+  damage if frames may be missing.
 """
 
 from __future__ import annotations
@@ -34,7 +32,7 @@ BLOCK = 256 * 1024
 
 
 class Head(msgspec.Struct, frozen=True, array_like=True):
-    """The first record: transactions up to `base` are in archives.  With `synced` off the log was written without fsync."""
+    """The first record.  Transactions up to `base` are in archives.  `synced` is False if the log was written without fsync."""
 
     format: str
     version: int
@@ -47,7 +45,7 @@ _decode_batch = msgspec.msgpack.Decoder(list[Transaction]).decode
 
 
 class OldLog(msgspec.Struct, frozen=True):
-    """What such a file has: the transactions after `base`.  `repair` says what is dropped, as a sentence; empty if nothing."""
+    """The content of an old log: the transactions after `base`.  `repair` describes a dropped torn write, or is empty."""
 
     base: int
     transactions: Sequence[Transaction]
@@ -55,11 +53,11 @@ class OldLog(msgspec.Struct, frozen=True):
 
     @classmethod
     def read(cls, path: Path) -> OldLog:
-        """Read it.  Nothing is changed.
+        """Read an old log without changing it.
 
         Raises:
-            DamageError: transactions may be missing.
-            OSError: it cannot be read.
+            DamageError: Transactions may be missing.
+            OSError: The file cannot be read.
         """
         data = read_file(path)
         found = scan(data)

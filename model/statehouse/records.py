@@ -1,13 +1,13 @@
-"""Records: what a key holds now, and the form in which a committed transaction is kept.
+"""The current state of all records, and the stored form of a committed transaction.
 
-A record is (namespace, agent id, key).  Its version counts its writes, deletes included, from 1 without gaps, so a deleted record stays
-here as one without a value.  Values are kept as JSON text: nobody can change them from outside, and what is written to disk need not be
-made again.
+A record is identified by (namespace, agent id, key).  Its version counts its writes and deletes, from 1 and without gaps.  A deleted record
+therefore remains, without a value.  Values are kept as JSON text, so callers cannot mutate them and writing to disk needs no second
+encoding.
 
-Structs are not followed by the garbage collector (`gc=False`): they form no cycles, and a start makes hundreds of thousands of them.
+The structs use `gc=False`, because they form no cycles and recovery creates hundreds of thousands of them.
 
-`apply` checks that transactions come in order and that versions have no gaps.  A snapshot and a log that do not belong together are
-found out that way, however intact each of them is.
+`Records.apply` checks that transactions arrive in order and that versions have no gaps.  That detects a snapshot and a log that are each
+intact but do not belong together.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ __all__ = [
 
 DEFAULT_NAMESPACE = "default"
 MAX_DEPTH = 100
-"""How deep objects and lists may be nested in a value, as in protobuf messages."""
+"""Maximum nesting depth of objects and lists in a value, as in protobuf messages."""
 
 
 class RecordKey(NamedTuple):
@@ -57,7 +57,7 @@ Changes = dict[Agent, "dict[str, Cell]"]
 
 
 class Cell(msgspec.Struct, frozen=True, gc=False):
-    """What a record holds: a value as JSON text, or None if it is deleted."""
+    """The stored state of a record.  `value` is JSON text, or None if the record is deleted."""
 
     value: bytes | None
     version: int
@@ -65,7 +65,7 @@ class Cell(msgspec.Struct, frozen=True, gc=False):
 
 
 class State(msgspec.Struct, frozen=True):
-    """A record as readers see it.  One that was never written has version 0."""
+    """The state of a record with its value decoded.  A record that was never written has version 0."""
 
     value: dict[str, Any] | None
     version: int
@@ -74,7 +74,7 @@ class State(msgspec.Struct, frozen=True):
 
 
 class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What a transaction did to one record: its new value as JSON text (None: deleted) and its new version."""
+    """A transaction's change to one record: the new version, and the new value as JSON text or None for a delete."""
 
     namespace: str
     agent_id: str
@@ -84,7 +84,7 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A committed transaction.  `commit_ts` counts them, from 1 without gaps."""
+    """A committed transaction.  `commit_ts` numbers the transactions from 1, without gaps."""
 
     commit_ts: int
     txn_id: str
@@ -92,9 +92,9 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Event(msgspec.Struct, frozen=True):
-    """A committed transaction as one agent's replay shows it: operations are (key, value or None for a delete, version).
+    """A committed transaction in one agent's replay.
 
-    `size` is how many bytes the values have as text.
+    Each operation is (key, value or None for a delete, version).  `size` is the total size in bytes of the values as JSON text.
     """
 
     txn_id: str
@@ -104,7 +104,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class InvalidValueError(ValueError):
-    """A value that is no JSON object; the sentence says why."""
+    """A value is not a valid JSON object."""
 
 
 ABSENT = Cell(None, 0, 0)
@@ -114,16 +114,16 @@ decode_value = msgspec.json.Decoder(dict[str, Any]).decode
 
 
 def encode_value(value: dict[str, Any]) -> bytes:
-    """A value as JSON text.
+    """Encode a value as JSON text.
 
     Raises:
-        InvalidValueError: it is no JSON object, or nested more than 100 deep.
+        InvalidValueError: The value is not a JSON object, or is nested more than 100 levels deep.
     """
     if not isinstance(value, dict):
         raise InvalidValueError(f"a value is a JSON object, not {type(value).__name__}: put it into one, such as {{'value': ...}}")
     try:
         text = _encode(value)
-        # Both are rare, so a look at the text decides whether the value must be walked through.
+        # Non-finite numbers (encoded as null) and deep nesting are rare, so walk the value only if the text suggests one.
         if b"null" in text or text.count(b"{") + text.count(b"[") > MAX_DEPTH:
             _check(value)
     except RecursionError:
@@ -134,7 +134,7 @@ def encode_value(value: dict[str, Any]) -> bytes:
 
 
 def _check(value: Any) -> None:
-    """Refuse numbers that JSON does not have, and what is nested too deep."""
+    """Raise ValueError for a non-finite number, and RecursionError for nesting beyond `MAX_DEPTH`."""
     level: list[Any] = [value]
     for _ in range(MAX_DEPTH):
         below: list[Any] = []
@@ -152,13 +152,13 @@ def _check(value: Any) -> None:
 
 
 def state_of(cell: Cell) -> State:
-    """A cell as readers see it."""
+    """Decode a cell into a `State`."""
     value = None if cell.value is None else decode_value(cell.value)
     return State(value, cell.version, cell.commit_ts, cell.value is not None)
 
 
 def event_of(transaction: Transaction, agent: Agent) -> Event:
-    """A transaction as the replay of one agent shows it."""
+    """Convert a transaction into a replay event with only the changes to `agent`'s records."""
     operations = []
     size = 0
     for item in transaction.operations:
@@ -169,49 +169,49 @@ def event_of(transaction: Transaction, agent: Agent) -> Event:
 
 
 class Records:
-    """The present state of all records, after the transaction `commit_ts`."""
+    """The state of all records after transaction `commit_ts`."""
 
     def __init__(self) -> None:
         self.commit_ts = 0
         self._agents: dict[Agent, dict[str, Cell]] = {}
 
     def __len__(self) -> int:
-        """How many records there are, deleted ones included."""
+        """Return the number of records, including deleted ones."""
         return sum(map(len, self._agents.values()))
 
     def copy(self) -> Records:
-        """The same state, which later transactions do not change.  Cost: a look at each record."""
+        """Return a copy that later transactions do not affect.  Cost: linear in the number of records."""
         other = Records()
         other.commit_ts = self.commit_ts
         other._agents = {agent: cells.copy() for agent, cells in self._agents.items()}
         return other
 
     def cell(self, record: RecordKey) -> Cell:
-        """What a record holds."""
+        """Return a record's cell, or `ABSENT` if it was never written."""
         return self._agents.get((record.namespace, record.agent_id), {}).get(record.key, ABSENT)
 
     def cells(self) -> Iterator[tuple[Agent, str, Cell]]:
-        """Everything, deleted records included, in the order in which agents and records were first written."""
+        """Yield (agent, key, cell) for all records, including deleted ones, in insertion order of agents and then keys."""
         for agent, cells in self._agents.items():
             for key, cell in cells.items():
                 yield agent, key, cell
 
     def put(self, record: RecordKey, cell: Cell) -> None:
-        """Set a record, as a snapshot has it."""
+        """Set a record's cell without checks, as when loading a snapshot."""
         self._agents.setdefault((record.namespace, record.agent_id), {})[record.key] = cell
 
     def scan(self, agent: Agent, prefix: str = "") -> list[tuple[str, Cell]]:
-        """An agent's records whose keys begin with a prefix, sorted by key, without deleted ones."""
+        """Return (key, cell) for an agent's records whose keys start with `prefix`, sorted by key and without deleted ones."""
         cells = self._agents.get(agent, {})
         return [(key, cells[key]) for key in sorted(cells) if key.startswith(prefix) and cells[key].value is not None]
 
     def versions(self, agent: Agent, start: int, end: int) -> dict[str, int]:
-        """The present versions of those records of an agent that were last written between two transactions, inclusive."""
+        """Return the current version of each of an agent's records whose last write has a `commit_ts` from `start` to `end` inclusive."""
         cells = self._agents.get(agent, {})
         return {key: cell.version for key, cell in cells.items() if start <= cell.commit_ts <= end}
 
     def number(self, batch: Iterable[tuple[str, dict[RecordKey, bytes | None]]]) -> list[Transaction]:
-        """Give (id, writes) that are committed together their `commit_ts` and versions, in this order.  Changes nothing."""
+        """Turn a batch of (id, writes) into transactions by assigning each its `commit_ts` and versions.  The state does not change."""
         transactions = []
         versions: dict[RecordKey, int] = {}
         agents = self._agents
@@ -230,7 +230,7 @@ class Records:
         return transactions
 
     def prepare(self, transactions: Sequence[Transaction]) -> Changes:
-        """What many records become by transactions.  Changes nothing yet, so it may take its time, if nobody else changes anything."""
+        """Compute the cells that `transactions` produce, for `install`.  The state does not change, so this can run in a thread."""
         changes: Changes = {}
         for transaction in transactions:
             for item in transaction.operations:
@@ -239,16 +239,16 @@ class Records:
         return changes
 
     def install(self, changes: Changes, commit_ts: int) -> None:
-        """Carry out what was prepared, up to this transaction: quickly, and all at once."""
+        """Apply the result of `prepare` in one quick step, and advance to `commit_ts`."""
         for agent, cells in changes.items():
             self._agents.setdefault(agent, {}).update(cells)
         self.commit_ts = commit_ts
 
     def apply(self, transaction: Transaction) -> None:
-        """Carry out a committed transaction.
+        """Apply a committed transaction.
 
         Raises:
-            ValueError: it is not the next one, or a version is not.
+            ValueError: Its `commit_ts` or one of its versions is not the next in sequence.
         """
         commit_ts, _, operations = transaction.commit_ts, transaction.txn_id, transaction.operations
         if commit_ts != self.commit_ts + 1:

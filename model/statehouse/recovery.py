@@ -1,11 +1,11 @@
-"""Starting: from what the directory holds to the present state, in phases whose times are logged.
+"""Recover the current state from the data directory at startup, and log the duration of each phase.
 
-1. The directory is locked, for one daemon only.
-2. The storage is opened, and puts right what a crash has left.
-3. The latest snapshot that can be read is loaded.
-4. The events since are replayed.
+1. Lock the directory against other daemons.
+2. Open the storage, which repairs the effects of a crash.
+3. Load the latest readable snapshot.
+4. Replay the events after the snapshot.
 
-Nothing but the storage's own repairs changes a file, so a start that is interrupted can be made again.
+Only the storage's own repairs modify stored data, so an interrupted start can be repeated.
 """
 
 from __future__ import annotations
@@ -38,14 +38,14 @@ FILES = (
     "statehouse.db-wal",
     "statehouse.db-shm",
 )
-"""What stands in a data directory."""
+"""The names that may appear in a data directory."""
 
 STORES = {"log": ("events", "events.wal"), "sqlite": ("statehouse.db",)}
-"""By which names a kind of storage is known."""
+"""The file names that identify each kind of storage."""
 
 
 def explain(directory: Path, error: OSError) -> DirectoryError:
-    """Why a data directory cannot be used."""
+    """Convert an OSError into a `DirectoryError` that suggests a remedy."""
     advice = {
         errno.ENOSPC: "free some space",
         errno.EDQUOT: "free some space",
@@ -63,7 +63,7 @@ _MARK = re.compile(rb"(\d{19}) ([0-9a-f]{8})\n")
 
 
 class DirectoryLock:
-    """Holds a data directory for one process; the operating system frees it when that ends, however it does."""
+    """An exclusive lock on a data directory.  The operating system releases it when the process exits for any reason."""
 
     def __init__(self, directory: Path, kind: str) -> None:
         self._directory = directory
@@ -71,11 +71,11 @@ class DirectoryLock:
         self._descriptor = -1
 
     def take(self) -> None:
-        """Make the directory if need be, and lock it.
+        """Create the directory if necessary, and lock it.
 
         Raises:
-            OSError: it cannot be written.
-            DirectoryError: another daemon has it, or it holds something else.
+            OSError: The directory cannot be written.
+            DirectoryError: Another daemon has locked it, or it belongs to another program or kind of storage.
         """
         make_directory(self._directory)
         self._check()
@@ -87,7 +87,7 @@ class DirectoryLock:
             )
 
     def release(self) -> None:
-        """Free it."""
+        """Release the lock."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1
@@ -110,10 +110,10 @@ class DirectoryLock:
 
 
 class CommitMark:
-    """The number of the latest commit, in a file that is written after each commit and not synced.
+    """A file that holds the number of the latest commit.  It is written after each commit, without fsync.
 
-    So it is never ahead of what is durable, and after a process kill it is exact.  It tells a storage that was cut between two commits, or
-    whose last commit is damaged, from one that ends there.  Without it, or with a damaged one, that cannot be told.
+    The number is never ahead of the durable data, and is exact after a process kill.  It reveals a storage that was truncated between two
+    commits, or whose last commit is damaged.  If the mark is missing or damaged, such a storage can look complete.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -121,21 +121,21 @@ class CommitMark:
         self._descriptor = -1
 
     def read(self) -> int:
-        """The number; 0 if there is none that can be read."""
+        """Open the file and return its number, or 0 if it holds no valid number."""
         self._descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600)
         found = _MARK.fullmatch(read_file(self.path))
         return int(found[1]) if found and int(found[2], 16) == crc32(found[1]) else 0
 
     def write(self, commit_ts: int) -> None:
-        """Note a commit that is durable.  An error harms nothing."""
+        """Record a durable commit.  Ignore errors, because an older number is still a valid lower bound."""
         number = b"%019d" % commit_ts
-        try:  # noqa: SIM105  # `suppress` would take as long as the rest
+        try:  # noqa: SIM105  # `suppress` would double the cost of this method
             os.pwrite(self._descriptor, b"%b %08x\n" % (number, crc32(number)), 0)
         except OSError:
             pass
 
     def close(self) -> None:
-        """Make it durable, and close it."""
+        """Sync and close the file."""
         if self._descriptor >= 0:
             with suppress(OSError):
                 os.fsync(self._descriptor)
@@ -144,7 +144,10 @@ class CommitMark:
 
 
 class Recovery:
-    """One start.  `clock` gives seconds, for the times that are logged.  Each rule is a small method: planted bugs override one."""
+    """One run of recovery.  `clock` returns seconds, for the logged durations.
+
+    Each rule is a small method, so that a planted bug can override it.
+    """
 
     def __init__(
         self,
@@ -161,14 +164,14 @@ class Recovery:
         self._clock = clock
         self._began = clock()
         self.replayed = 0
-        """How many events were replayed."""
+        """The number of replayed events."""
 
     def run(self) -> Records:
-        """The present state.
+        """Recover and return the current state.
 
         Raises:
-            OSError: a file cannot be read or written.
-            DamageError: committed transactions may be missing.
+            OSError: A file cannot be read or written.
+            DamageError: Committed transactions may be missing.
         """
         storage = self._storage
         storage.open(self._mark.read() if self._mark else 0)
@@ -181,7 +184,7 @@ class Recovery:
         return records
 
     def latest_snapshot(self) -> tuple[Path | None, Records]:
-        """The latest state that can be read, and its file; an empty one if there is none."""
+        """Return the path and the state of the latest readable snapshot, or None and an empty state."""
         if self._snapshots is None:
             return None, Records()
         self._snapshots.open()
@@ -196,7 +199,7 @@ class Recovery:
         return name, records
 
     def replay(self, records: Records) -> int:
-        """Carry out the events since the snapshot.  Returns how many."""
+        """Apply the events after the snapshot to `records`, and return their number."""
         before = records.commit_ts
         apply = records.apply
         try:
@@ -211,13 +214,13 @@ class Recovery:
         return records.commit_ts - before
 
     def tell_repairs(self) -> None:
-        """Say what the storage had to put right."""
+        """Log the storage's repairs, and clear the list."""
         for repair in self._storage.repairs:
             self._log(f"repair: {repair}")
         self._storage.repairs.clear()
 
     def phase(self, what: str) -> None:
-        """Say that a phase is over, and how long it took."""
+        """Log the end of a phase with its duration."""
         now = self._clock()
         self._log(f"{what} ({(now - self._began) * 1000:.1f} ms)")
         self._began = now

@@ -1,11 +1,10 @@
-"""Statehouse as a scenario: clients write, read, list and replay while the daemon is killed, loses power, and finds its disk full.
+"""The Statehouse scenario: clients write, read, list and replay while the daemon suffers kills, power losses and full disks.
 
-**Numbers.**  Each transaction writes a number of its own into all records that it changes, so whoever sees one knows which transaction
-it belongs to, and what else that should have done.  Records are named `agent:key`; a change is such a name, and one that begins with `-`
-deletes the record.
+Each transaction writes its own unique number into the records that it changes.  A value therefore identifies its transaction and that
+transaction's other changes.  Records are named `agent:key`.  A change is such a name, with the prefix `-` for a delete.
 
-**The daemon** is the program itself under its supervisor.  Its engine is a subclass that tells the world what it is doing, which is what
-faults are aimed at, and whose log has small segments, so that a full disk is met after a few commits.
+The host runs the real daemon under its supervisor.  The engine is a subclass that reports its phase, so that faults can target phases.  Its
+log has small segments, so that a full disk has an effect within a few commits.
 """
 
 from __future__ import annotations
@@ -58,16 +57,16 @@ __all__ = ["FsyncOff", "LostFiles", "RottingDisk", "SharedConnection", "Simulate
 
 ADDRESS = "db:50051"
 PADDING = "." * 900
-"""Makes values so long that most commits need room, which a full disk does not have."""
+"""Pads values so that most commits need new disk space, and so fail on a full disk."""
 
 PORTION = 1000
-"""Bytes of a replay that are sent at once, so that one of a few transactions can break off in the middle."""
+"""Bytes of a replay to send at once.  It is small, so that even a short replay can be interrupted."""
 
 EVENT_LIMIT = 1500
 """Bytes of a replay's message in `SharedConnection`.  One change fits, and two do not."""
 
 ATTEMPTS = 4
-"""How often a client asks what has become of a commit, as the manual advises."""
+"""Maximum number of `commit` calls for a transaction with an unknown outcome.  The manual advises such retries."""
 
 CHANGES = (
     ("a:x",),
@@ -85,62 +84,62 @@ class SimulatedLog(EventLog):
 
 
 class SimulatedEngine(Engine):
-    """An engine that tells what it does: `phase`, the `commit_ts` that it has reached, and how many commits are `pending`."""
+    """An engine that observes its `phase`, its `committed` transaction count, and the number of `pending` commits."""
 
     log_type = SimulatedLog
     tell: Callable[..., None]
     threads: bool
-    """Whether files are written in threads.  If not, the host stands still meanwhile: cheaper, and the same where disks take no time."""
+    """Whether files are written in threads.  Blocking the host instead is cheaper, and equivalent if the disk takes no time."""
     in_doubt = 0
-    """How many commits may come to light after a crash, since the disk failed."""
+    """The number of commits that hit a disk error but may reappear after a crash."""
 
     @classmethod
     def told(cls, host: Host) -> type[Self]:
-        """The same for one host."""
+        """Return a subclass that reports its observations to `host`."""
         return type(cls.__name__, (cls,), {"tell": staticmethod(host.observe), "threads": host.settings["threads"]})
 
     @classmethod
     async def open(cls, settings: Settings, *, log: Callable[[str], None]) -> Self:
-        """Tells what it has found, too."""
+        """Open the engine, and observe the recovered `commit_ts`."""
         engine = await super().open(settings, log=log)
         engine.tell(recovered=engine.commit_ts, storage=settings.storage)
         return engine
 
     def begin(self, timeout_ms: int | None = None, txn_id: str | None = None) -> str:
-        """From here on a crash leaves a transaction that is not committed."""
+        """Begin a transaction, and observe the phase `transaction` unless a commit or snapshot is running."""
         txn_id = super().begin(timeout_ms, txn_id)
         if not self._flushing and self._keeping is None:
             self.tell(phase="transaction")
         return txn_id
 
     async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """See `threads`."""
+        """Run a blocking function, in a thread only if `threads` is set."""
         return await super().blocking(function, *arguments) if self.threads else function(*arguments)
 
     def begin_write(self, number: int) -> None:
-        """From here on a crash strikes a commit."""
+        """Observe the phase `commit`."""
         self.tell(phase="commit", committed=self.commit_ts, pending=max(number, self.in_doubt))
 
     def succeed(self, batch: list[Any], transactions: list[Committed], changes: Changes | None) -> None:
-        """They are durable, and not answered."""
+        """Observe the new `commit_ts` before the transactions are acknowledged."""
         self.in_doubt = 0
         self.tell(phase="idle", committed=transactions[-1].commit_ts, pending=0)
         super().succeed(batch, transactions, changes)
 
     def fail(self, batch: list[Any], error: Exception) -> None:
-        """They are not, unless the disk says that it does not know."""
+        """Observe a failed write.  Its commits stay `pending` if their outcome is unknown."""
         if isinstance(error, InDoubtError):
             self.in_doubt = max(len(batch), self.in_doubt)
         self.tell(phase="idle", committed=self.commit_ts, pending=self.in_doubt)
         super().fail(batch, error)
 
     async def _take_turn(self) -> None:
-        """What waits for this is about to move transactions out of the log."""
+        """Wait for access to the storage, then observe the phase `compaction`."""
         await super()._take_turn()
         self.tell(phase="compaction")
 
     async def snapshot(self) -> int:
-        """From here on a crash strikes a snapshot."""
+        """Write a snapshot, and observe the phase `snapshot` meanwhile."""
         self.tell(phase="snapshot")
         try:
             return await super().snapshot()
@@ -149,7 +148,7 @@ class SimulatedEngine(Engine):
 
 
 def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Service) -> Program:
-    """The program of a host that runs a supervised daemon."""
+    """Return the program of a host that runs a supervised daemon."""
 
     async def program(host: Host) -> None:
         settings = Settings(
@@ -183,8 +182,8 @@ def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Ser
 class StatehouseScenario(Scenario):
     """A daemon that keeps state in transactions.
 
-    Clients write several records in one transaction, staged on the server or sent as a whole, and abandon some; they read, list and replay;
-    they lose the connection, wait, and connect again.  The run ends with an audit: the whole history, and the state that it has led to.
+    Clients write several records per transaction, either staged on the server or sent in one call, and abandon some transactions.  They
+    also read, list, replay and reconnect.  The run ends with an audit that reads the whole history and the final state.
     """
 
     name = "statehouse"
@@ -244,16 +243,16 @@ class StatehouseScenario(Scenario):
 
     @operation(number=unique, changes=CHANGES, weight=3.0)
     async def write(self, client: Client, number: int, changes: tuple[str, ...]) -> int:
-        """Commit a transaction that is sent as a whole; its `commit_ts`."""
+        """Commit a transaction in one call, and return its `commit_ts`."""
         return await self.commit(client, number, changes, staged=False)
 
     @operation(number=unique, changes=CHANGES, weight=3.0)
     async def stage(self, client: Client, number: int, changes: tuple[str, ...]) -> int:
-        """Commit a transaction that is staged on the server, one change after the other; its `commit_ts`."""
+        """Stage each change on the server, commit, and return the `commit_ts`."""
         return await self.commit(client, number, changes, staged=True)
 
     async def commit(self, client: Client, number: int, changes: Sequence[str], *, staged: bool) -> int:
-        """Commit a transaction.  While nobody can say what has become of it the client calls `commit` again, a few times."""
+        """Commit a transaction.  While its outcome is unknown, retry the commit, up to `ATTEMPTS` calls in all."""
         deadline = int(str(client.settings.get("deadline_ms", 30_000)))
         transaction = connected(client).begin_transaction(staged=staged, timeout_ms=deadline)
         try:
@@ -266,7 +265,7 @@ class StatehouseScenario(Scenario):
                         raise Unknown(str(error)) from None
                 await trio.sleep(0.1)
             raise AssertionError("the last attempt returns or raises")
-        except StatehouseError as error:  # what was not to be committed yet is lost with its connection
+        except StatehouseError as error:  # a connection error before the commit is a definite failure
             raise Failed(str(error)) from None
 
     @operation(number=unique, changes=CHANGES)
@@ -279,26 +278,26 @@ class StatehouseScenario(Scenario):
 
     @operation(record=RECORDS, weight=2.0)
     async def read(self, client: Client, record: str) -> Value:
-        """A record: (record, version, number, `commit_ts`)."""
+        """Read a record, and return (record, version, number, `commit_ts`)."""
         agent, key = record.split(":")
         with refusals():
             return row(agent, key, await connected(client).get_state(agent, key))
 
     @operation(agent=("a", "b"))
     async def scan(self, client: Client, agent: str) -> tuple[Value, ...]:
-        """All records of an agent, each as `read` returns it."""
+        """Return all existing records of an agent, each in the form that `read` returns."""
         with refusals():
             return tuple(row(agent, state.key, state) for state in await connected(client).scan_prefix(agent, ""))
 
     @operation(agent=("a", "b"))
     async def replay(self, client: Client, agent: str) -> tuple[Value, ...]:
-        """An agent's history: (`commit_ts`, ((record, version, number), ...)) of each transaction."""
+        """Return an agent's history, with (`commit_ts`, ((record, version, number), ...)) for each transaction."""
         with refusals():
             return tuple([entry(agent, event) async for event in connected(client).replay(agent)])
 
     @operation(weight=0.5)
     async def reconnect(self, client: Client) -> None:
-        """Lose the connection, wait, connect again."""
+        """Disconnect, wait, and connect again."""
         statehouse = connected(client)
         with refusals():
             await statehouse.disconnect()
@@ -307,7 +306,7 @@ class StatehouseScenario(Scenario):
 
     @operation(final=True, timeout=5.0)
     async def audit(self, client: Client) -> tuple[Value, ...]:
-        """Of each agent its name, its history, all its records, deleted ones included, and the keys that are listed."""
+        """Return (agent, history, record states, listed keys) for each agent.  The states include deleted records."""
         statehouse = connected(client)
         found = []
         with refusals():
@@ -321,7 +320,7 @@ class StatehouseScenario(Scenario):
 
 
 class RottingDisk(StatehouseScenario):
-    """The same on a disk whose bits flip.  A single host can lose data then; what it owes is to say so."""
+    """Statehouse on a disk with bit rot.  A single host may lose data, but must report the loss."""
 
     faults = StatehouseScenario.faults | faults.bit_rot()
     properties = (DamageIsTold(),)
@@ -329,7 +328,7 @@ class RottingDisk(StatehouseScenario):
 
 
 class LostFiles(StatehouseScenario):
-    """The same with files that are cut or deleted.  The daemon must refuse to start, or have all transactions."""
+    """Statehouse with truncated or deleted files.  The daemon must refuse to start, or have all transactions."""
 
     faults = StatehouseScenario.faults | faults.truncated_files() | missing_files()
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {**StatehouseScenario.settings, "storage": ("log",)}
@@ -338,12 +337,12 @@ class LostFiles(StatehouseScenario):
 
 
 class SharedConnection(StatehouseScenario):
-    """The same with clients that behave like the public one: replays share a connection, and a message has a size limit.
+    """Statehouse with clients that behave like the public one: replays share a connection, and messages have a size limit.
 
-    The limit is small, so most commits are replayed in parts, and a crash can come between two of them.
+    The limit is small, so most commits are replayed in parts, and a crash can occur between two parts.
     """
 
-    class service(Service):  # noqa: N801  # the attribute that it overrides
+    class service(Service):  # noqa: N801  # named after the attribute that it overrides
         """Splits commits at the small limit."""
 
         event_limit = EVENT_LIMIT
@@ -364,9 +363,10 @@ class SharedConnection(StatehouseScenario):
 
 
 class FsyncOff(StatehouseScenario):
-    """The same with `STATEHOUSE_FSYNC_ON_COMMIT=0`: a power loss takes the last commits, and nothing else may go wrong.
+    """Statehouse with `STATEHOUSE_FSYNC_ON_COMMIT=0`.  A power loss may lose the last commits, but must break nothing else.
 
-    So what clients were told before a power loss is no evidence: they may have seen what is gone, and its versions are given again.
+    Properties that compare results across a power loss are omitted, because clients may have seen lost commits whose versions are then
+    reused.
     """
 
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {**StatehouseScenario.settings, "fsync_on_commit": (False,)}
@@ -374,7 +374,7 @@ class FsyncOff(StatehouseScenario):
 
 
 def connected(client: Client) -> Statehouse:
-    """The client that this host uses for all its operations."""
+    """Return this host's Statehouse client, creating it on first use."""
     found = client.memory.get("statehouse")
     if not isinstance(found, Statehouse):
         found = client.memory["statehouse"] = Statehouse(ADDRESS, timeout=1.5, patience=0.5)
@@ -383,7 +383,7 @@ def connected(client: Client) -> Statehouse:
 
 @contextmanager
 def refusals() -> Iterator[None]:
-    """What the daemon refuses has failed; who was not answered does not know."""
+    """Convert client errors to outcomes: `Unknown` for a connection error, and `Failed` for a rejected call."""
     try:
         yield
     except ConnectionFailed as error:
@@ -393,7 +393,7 @@ def refusals() -> Iterator[None]:
 
 
 async def change(transaction: Transaction, number: int, changes: Sequence[str]) -> None:
-    """Write a number into records, or delete them."""
+    """Stage `changes`: write `number` to each record, or delete the record if its name starts with `-`."""
     for name in changes:
         agent, key = name.removeprefix("-").split(":")
         if name.startswith("-"):
@@ -403,15 +403,15 @@ async def change(transaction: Transaction, number: int, changes: Sequence[str]) 
 
 
 def number_in(value: Mapping[str, Any] | None) -> int | None:
-    """The number of the transaction that wrote a value; None if there is none."""
+    """Return the number of the transaction that wrote `value`, or None if there is no value."""
     return None if value is None else int(value["number"])
 
 
 def row(agent: str, key: str, state: StateResult) -> Value:
-    """A record as properties see it."""
+    """Convert a record's state to the tuple that the properties read."""
     return f"{agent}:{key}", state.version, number_in(state.value), state.commit_ts
 
 
 def entry(agent: str, event: ReplayEvent) -> Value:
-    """A transaction as properties see it."""
+    """Convert a replay event to the tuple that the properties read."""
     return event.commit_ts, tuple((f"{agent}:{one.key}", one.version, number_in(one.value)) for one in event.operations)

@@ -1,8 +1,8 @@
-"""The service `statehouse.v1.StatehouseService`: messages in, calls of the engine, messages out.
+"""The `statehouse.v1.StatehouseService` service, which translates gRPC messages into engine calls.
 
-Errors of the engine become statuses that the public client turns into its own errors.  Two fields of the trailers say more to those who
-look: `statehouse-error` names the kind, and `statehouse-commit-ts` is the result of a transaction that was already committed.  So a client
-that has lost the answer of a commit asks again and is told what it was.
+Engine errors become the statuses that the public client expects.  Two extra trailers give details.  `statehouse-error` names the kind of
+error.  `statehouse-commit-ts` is the result of a transaction that was already committed, so a client that lost the response can retry and
+get it.
 """
 
 from __future__ import annotations
@@ -55,19 +55,19 @@ _STATUSES: tuple[tuple[type[Exception], Status, str], ...] = (
     (m.MalformedError, Status.INVALID_ARGUMENT, "INVALID_REQUEST"),
     (DamageError, Status.DATA_LOSS, "DAMAGED_DATA"),
 )
-"""The first that fits counts."""
+"""The status and error name for each exception type.  The first match wins."""
 
 LARGE = 100_000
-"""Bytes of values that are made ready for a client while no other is served; more than that are left to a thread."""
+"""A response whose values exceed this many bytes is encoded in a thread, so that other clients are not blocked."""
 
 BACKLOG = 1024
-"""Connections that wait to be accepted."""
+"""The size of the listen backlog."""
 
 R = TypeVar("R")
 
 
 def explain(error: Exception) -> RpcError | None:
-    """What a client is told of an error; None if it is a defect."""
+    """Convert an exception into the error for the client.  Return None if the exception is unexpected."""
     for kind, status, name in _STATUSES:
         if isinstance(error, kind):
             fields = {ERROR: name}
@@ -82,20 +82,20 @@ def _prompt(request_type: type[R], answer: Callable[[R], object]) -> Prompt:
 
 
 class Service:
-    """All methods, on an engine."""
+    """The gRPC methods of Statehouse, backed by an engine."""
 
     server_type = Server
     event_limit = RESPONSE_LIMIT
-    """Bytes of one message of a replay.  A larger commit is sent in several."""
+    """Maximum size in bytes of a replay message.  A larger commit is split into several messages."""
 
     def __init__(self, engine: Engine, *, version: str = "", git_sha: str = "") -> None:
         self.engine = engine
         self._version = m.VersionResponse(version, git_sha)
         self._commits: dict[str, list[Callable[[], None]]] = {}
-        """By the transactions that are being committed, what is to be done when that is decided."""
+        """For each transaction that is being committed, the duplicate requests to retry once it has a result."""
 
     def methods(self) -> dict[str, Method]:
-        """Each method by its path."""
+        """Return each method by its path."""
         methods: dict[str, Method] = {
             "Health": _prompt(m.Empty, lambda _: m.HealthResponse("ok")),
             "Version": _prompt(m.Empty, lambda _: self._version),
@@ -134,7 +134,7 @@ class Service:
         self._once(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
 
     def _once(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
-        """Commit.  Who asks for that again, since he lost the connection, waits until it is known what has become of the first."""
+        """Start a commit.  If the same transaction is already being committed, wait for that attempt's result first."""
         others = self._commits.get(txn_id)
         if others is not None:
             others.append(lambda: self._again(txn_id, commit, reply))
@@ -154,7 +154,7 @@ class Service:
     def _again(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
         try:
             self._once(txn_id, commit, reply)
-        except Exception as error:  # noqa: BLE001  # it is told
+        except Exception as error:  # noqa: BLE001  # the client receives the error
             reply(error)
 
     def _decided(self, txn_id: str) -> None:
@@ -197,10 +197,10 @@ def _state(state: State) -> m.StateResponse:
 
 
 async def listen(address: str) -> tuple[list[socket.socket], str]:
-    """Listen at an address (port 0: any that is free); also returns the address with its port.
+    """Listen on an address, and return the sockets and the address with its actual port.  Port 0 picks a free port.
 
     Raises:
-        AddressError: nobody can listen there.
+        AddressError: The address is malformed or unavailable.
     """
     host, port = split_address(address)
     listeners: list[socket.socket] = []
@@ -230,7 +230,7 @@ async def serve(
     stop: trio.Event | None = None,
     portion: int = CHUNK,
 ) -> None:
-    """Serve until `stop`, and then until what was begun is answered.  `portion` is how many bytes of a stream are sent at once."""
+    """Serve until `stop` is set, then let open calls finish.  `portion` is the number of bytes of a stream to send at once."""
     stop = trio.Event() if stop is None else stop
     server = service.server_type(service.methods() | Health([SERVICE], stop).methods() | build_reflection_methods(), explain, log)
     server.portion = portion

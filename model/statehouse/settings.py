@@ -1,4 +1,4 @@
-"""Settings, as environment variables give them."""
+"""The daemon's settings, which come from environment variables."""
 
 from __future__ import annotations
 
@@ -13,14 +13,20 @@ KINDS = ("log", "sqlite")
 
 
 class SettingsError(ValueError):
-    """A variable of the environment that makes no sense; the sentence names it."""
+    """An environment variable has an invalid value.  The message names the variable."""
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
-    """What can be set.  Each field is the variable `STATEHOUSE_` and its name in capitals.
+    """The daemon's settings.  Each field comes from the environment variable `STATEHOUSE_` plus its name in capitals.
 
-    `snapshot_interval` is in commits (0: never); with `fsync_on_commit` off a power loss may take the last commits.  `storage`, `log` or
-    `sqlite`, is Killpoint's own.
+    Attributes:
+        listen_addr: The address to listen on, as `host:port`.
+        data_dir: The data directory.
+        use_memory: Keep nothing on disk.
+        fsync_on_commit: Sync each commit.  If False, a power loss may lose the last commits.
+        snapshot_interval: Commits between snapshots, or 0 for no snapshots.
+        tx_timeout_ms: The default transaction timeout in milliseconds.
+        storage: `log` or `sqlite`.  This setting is specific to Killpoint's daemon.
     """
 
     listen_addr: str = "127.0.0.1:50051"
@@ -33,10 +39,10 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str]) -> Settings:
-        """What the environment says, defaults for the rest.
+        """Read the settings from `environment`, with defaults for unset or empty variables.
 
         Raises:
-            SettingsError: a variable makes no sense.
+            SettingsError: A variable has an invalid value.
         """
         values: dict[str, object] = {}
         for field in msgspec.structs.fields(cls):

@@ -1,11 +1,16 @@
-"""Snapshots: the present state in a JSON file, so that a start need not replay the whole history.
+"""Snapshots, which store the current state as JSON so that recovery need not replay the whole history.
 
-`snapshots/snapshot-<commit_ts>.json` has `version` 1, `created_at` (seconds since 1970), `commit_ts`, `state`, an object of
-`namespace:agent:key` with `value` (null: deleted), `version` and `commit_ts`, and last a `checksum` of everything before it, since a
-flipped bit in a value would still be JSON.  In namespaces and agent ids `:` is written `%3A` and `%` is `%25`; else `a:b` and `c` would be
-the same as `a` and `b:c`.
+`snapshots/snapshot-<commit_ts>.json` has these fields:
 
-The latest two are kept.  A snapshot that cannot be read costs time and no data: the one before it is taken, or all of the history.
+- `version`, which is 1.
+- `created_at`, in seconds since 1970.
+- `commit_ts`.
+- `state`, which maps `namespace:agent:key` to `value` (null if deleted), `version` and `commit_ts`.
+- `checksum`, which comes last and covers all preceding bytes.  A value with a flipped bit could still be valid JSON.
+
+In namespaces and agent ids, `:` is written as `%3A` and `%` as `%25`.  Otherwise (`a:b`, `c`) and (`a`, `b:c`) would collide.
+
+The latest two snapshots are kept.  An unreadable snapshot costs only time: recovery uses the previous one, or replays the whole history.
 """
 
 from __future__ import annotations
@@ -24,7 +29,7 @@ __all__ = ["Snapshots", "decode_snapshot", "encode_snapshot"]
 
 KEPT = 2
 PORTION = 5000
-"""Records that are encoded at once, in which time no other thread runs."""
+"""Records to encode in one call.  No other thread runs during the call."""
 
 _NAME = re.compile(r"snapshot-(\d{1,19})\.json")
 _END = re.compile(rb',"checksum":"crc32:([0-9a-f]{8})"}\s*\Z')
@@ -50,7 +55,7 @@ _decode = msgspec.json.Decoder(_Snapshot).decode
 
 
 def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
-    """The file for the state after a transaction."""
+    """Return the content of a snapshot file for `records`."""
     parts: list[bytes] = []
     entries: dict[str, _Entry] = {}
     agent, name = None, ""
@@ -68,10 +73,10 @@ def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
 
 
 def decode_snapshot(data: bytes, commit_ts: int) -> Records:
-    """The state after a transaction, from its file.
+    """Parse a snapshot file, which must be the one for `commit_ts`, and return its state.
 
     Raises:
-        ValueError: it is damaged, or no snapshot of ours.
+        ValueError: The data is damaged, or is not that snapshot.
     """
     end = _END.search(data, max(len(data) - _END_SIZE, 0))
     if end is None:
@@ -102,25 +107,25 @@ def _unescaped(name: str) -> str:
 
 
 class Snapshots:
-    """The snapshots below a data directory."""
+    """The snapshot files of a data directory."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory / "snapshots"
 
     def open(self) -> None:
-        """Make the directory."""
+        """Create the snapshot directory if necessary."""
         make_directory(self._directory)
 
     def found(self) -> list[int]:
-        """The `commit_ts` of each, latest first."""
+        """Return the `commit_ts` of each snapshot file, latest first."""
         return sorted((int(match[1]) for path in self._directory.iterdir() if (match := _NAME.fullmatch(path.name))), reverse=True)
 
     def path(self, commit_ts: int) -> Path:
-        """Where a snapshot stands."""
+        """Return the path of the snapshot for `commit_ts`."""
         return self._directory / f"snapshot-{commit_ts}.json"
 
     def readable(self, problems: list[str]) -> Iterator[tuple[Path, Records]]:
-        """Each snapshot that can be read, latest first.  What is wrong with the others is added to `problems`."""
+        """Yield (path, state) for each readable snapshot, latest first.  Append a message to `problems` for each skipped one."""
         for commit_ts in self.found():
             path = self.path(commit_ts)
             try:
@@ -131,14 +136,14 @@ class Snapshots:
                 yield path, records
 
     def write(self, commit_ts: int, data: bytes) -> None:
-        """Make a snapshot durable.
+        """Write a snapshot atomically and durably.
 
         Raises:
-            OSError: it cannot be written.
+            OSError: The file cannot be written.
         """
         replace_ordinary(self.path(commit_ts), data)
 
     def clean(self) -> None:
-        """Remove all but the latest, which are durable."""
+        """Remove all but the latest two snapshots."""
         for commit_ts in self.found()[KEPT:]:
             self.path(commit_ts).unlink()

@@ -1,7 +1,8 @@
-"""What the engine keeps its history in: one small interface, and the kind that forgets everything.
+"""The interface through which the engine stores its history, and an in-memory implementation.
 
-A storage holds every committed transaction, in order, for good.  The present state is not its business: that is made from the latest
-snapshot and the transactions since.  All functions block, and are called by one thread at a time, but for those that read.
+A storage keeps every committed transaction permanently, in order.  It does not keep the current state, which recovery builds from the
+latest snapshot and the later transactions.  All methods block.  Read methods may be called concurrently, and the others from one thread at
+a time.
 """
 
 from __future__ import annotations
@@ -34,22 +35,22 @@ __all__ = [
 
 
 class DirectoryError(Exception):
-    """The data directory cannot be used; the sentence says why and what to do."""
+    """The data directory cannot be used.  The message gives the reason and a remedy."""
 
 
 class DamageError(Exception):
-    """A stored file is damaged in a way that may have cost committed transactions; the sentence says which and what to do."""
+    """A file is damaged, and committed transactions may be lost.  The message names the file and a remedy."""
 
 
 class StorageError(Exception):
-    """A commit could not be written: nothing of it was applied, and it may be tried again."""
+    """A commit could not be written.  Nothing was applied, and the commit can be retried."""
 
 
 def check_committed(path: Path, last: int, committed: int) -> None:
-    """Refuse a storage that ends before the transaction that the mark names as committed.
+    """Check that the storage at `path` has not lost its last commits.
 
     Raises:
-        DamageError: this one does.
+        DamageError: Its `last` transaction is below `committed`, the number in the commit mark.
     """
     if last < committed:
         mark = path.with_name(MARK)
@@ -60,10 +61,10 @@ def check_committed(path: Path, last: int, committed: int) -> None:
 
 
 def check_order(transactions: Sequence[Transaction], first: int | None = None) -> None:
-    """Refuse transactions that do not follow each other, from this one on.
+    """Check that transactions have consecutive numbers, starting at `first` if it is given.
 
     Raises:
-        ValueError: these do not.
+        ValueError: A transaction is out of sequence.
     """
     if transactions:
         for expected, transaction in enumerate(transactions, transactions[0].commit_ts if first is None else first):
@@ -72,74 +73,76 @@ def check_order(transactions: Sequence[Transaction], first: int | None = None) -
 
 
 class UnknownOutcomeError(StorageError):
-    """Nobody can say yet whether a commit was written: it may come to light after a restart.  Until then nothing of it is visible."""
+    """It is not yet known whether a commit was written.  The commit is invisible for now, but may appear after a restart."""
 
 
 class Storage(Protocol):
-    """All committed transactions, from 1 to `last`."""
+    """A store of all committed transactions, numbered from 1 to `last`."""
 
     last: int
-    """The `commit_ts` of the latest."""
+    """The `commit_ts` of the latest transaction."""
 
     repairs: list[str]
-    """What `open` had to put right, as sentences."""
+    """A message for each repair that `open` made."""
 
     in_doubt: bool
-    """Whether transactions for which `append` raised an UnknownOutcomeError may still come to light."""
+    """Whether transactions for which `append` raised `UnknownOutcomeError` may still appear after a restart."""
 
     def open(self, committed: int) -> None:
-        """Open it, with recovery from a crash; creates it if there is none.  At least `committed` transactions must be there.
+        """Open or create the storage, and recover from any crash.  It must hold at least `committed` transactions.
 
         Raises:
-            OSError: the files cannot be read or written.
-            DamageError: committed transactions are missing, or may be.  Nothing was changed.
+            OSError: The files cannot be read or written.
+            DamageError: Committed transactions are or may be missing.  Nothing was changed.
         """
         ...
 
     def append(self, transactions: Sequence[Transaction]) -> None:
-        """Add transactions that are committed together: all or none, durable on return.
+        """Append the transactions of one group commit.  They are durable on return.
 
-        What was in doubt before is dropped first, durably.
+        Any transactions that are in doubt are durably dropped first.
 
         Raises:
-            OSError: nothing of them was added, nor will be.  What was in doubt before may still be.
-            UnknownOutcomeError: they may have been added, and are in doubt now.  What was so before was dropped.
+            OSError: None of the transactions was appended, and none will be.  Earlier ones may still be in doubt.
+            UnknownOutcomeError: The transactions may have been appended, and are now in doubt.  Earlier ones in doubt were dropped.
         """
         ...
 
     def since(self, commit_ts: int) -> Iterator[Transaction]:
-        """All transactions after this one, in order.
+        """Iterate over all transactions after `commit_ts`, in order.
 
         Raises:
-            DamageError: some cannot be read.
+            DamageError: A transaction cannot be read.
         """
         ...
 
     def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """The transactions that wrote records of an agent, with `commit_ts` from `start` to `end` inclusive, in portions."""
+        """Iterate, in batches, over the transactions that changed an agent's records and have a `commit_ts` from `start` to `end`
+        inclusive.
+        """
         ...
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """The write that made a version, and its `commit_ts`; None if there is no such version."""
+        """Return the operation that wrote this version of a record and its `commit_ts`, or None if the version does not exist."""
         ...
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
-        """Id and `commit_ts` of at least the last so many transactions, if there are so many, in order."""
+        """Iterate over (id, `commit_ts`) of at least the last `number` transactions, in order, or of all if there are fewer."""
         ...
 
     def archive(self, commit_ts: int) -> None:
-        """Make durable what precedes a snapshot, up to this transaction, and make ready for `compact`.  Commits go on meanwhile.
+        """Make the transactions up to `commit_ts` durable before a snapshot, and prepare for `compact`.  Commits may continue meanwhile.
 
         Raises:
-            OSError: it cannot be written; the storage is as it was.
+            OSError: A write failed.  No transaction is lost.
         """
         ...
 
     def compact(self, commit_ts: int) -> None:
-        """The snapshot is durable: move what it covers out of the way of the next start.
+        """Remove the transactions up to `commit_ts` from the data that the next start reads.  Their snapshot must be durable.
 
         Raises:
-            OSError: it cannot be written; the storage is as it was.
+            OSError: A write failed.  No transaction is lost.
         """
         ...
 
@@ -149,7 +152,7 @@ class Storage(Protocol):
 
 
 def find_write(transactions: Sequence[Transaction], record: RecordKey, version: int) -> tuple[Operation, int] | None:
-    """The write that made a version, if one of these did."""
+    """Search `transactions` for the operation that wrote this version of a record.  Return it with its `commit_ts`, or None."""
     for transaction in reversed(transactions):
         for item in transaction.operations:
             if item.version == version and (item.namespace, item.agent_id, item.key) == record:
@@ -158,10 +161,9 @@ def find_write(transactions: Sequence[Transaction], record: RecordKey, version: 
 
 
 class Tail:
-    """The latest transactions in memory, those after `base`.
+    """The transactions after number `base`, kept in memory.
 
-    Commits are many, and few ask for the history of an agent.  So which transactions are an agent's is found out when somebody asks, for
-    those that have come since the last time.
+    Commits are frequent and history queries are rare.  So the index by agent is updated only when a query needs it.
     """
 
     def __init__(self, base: int = 0) -> None:
@@ -172,12 +174,12 @@ class Tail:
         self._sorting = Lock()
 
     def add(self, transactions: Sequence[Transaction]) -> None:
-        """Add the next ones."""
+        """Append the next transactions."""
         self.transactions += transactions
 
     def _of(self, agent: Agent) -> Sequence[Transaction]:
-        """All that wrote records of an agent."""
-        with self._sorting:  # replays ask from threads
+        """Update the index by agent, and return the transactions that changed `agent`'s records."""
+        with self._sorting:  # replays call this from threads
             for transaction in self.transactions[self._sorted :]:
                 for one in dict.fromkeys((item.namespace, item.agent_id) for item in transaction.operations):
                     self._of_agent.setdefault(one, []).append(transaction)
@@ -185,16 +187,16 @@ class Tail:
         return self._of_agent.get(agent, ())
 
     def of_agent(self, agent: Agent, start: int, end: int) -> Sequence[Transaction]:
-        """Those that wrote records of an agent, within these bounds."""
+        """Return the transactions that changed `agent`'s records and have a `commit_ts` from `start` to `end` inclusive."""
         return [transaction for transaction in self._of(agent) if start <= transaction.commit_ts <= end]
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """The write that made a version, if it is here."""
+        """Return the operation that wrote this version and its `commit_ts`, or None if it is not in the tail."""
         return find_write(self._of((record.namespace, record.agent_id)), record, version)
 
 
 class MemoryStorage:
-    """Nothing outlives the process."""
+    """A `Storage` that keeps transactions only in memory."""
 
     def __init__(self) -> None:
         self.last = 0
@@ -203,34 +205,34 @@ class MemoryStorage:
         self._tail = Tail()
 
     def open(self, committed: int) -> None:
-        """There is nothing to open."""
+        """Do nothing, because there are no files."""
 
     def append(self, transactions: Sequence[Transaction]) -> None:
-        """Add transactions."""
+        """Append transactions."""
         self._tail.add(transactions)
         self.last += len(transactions)
 
     def since(self, commit_ts: int) -> Iterator[Transaction]:
-        """All transactions after this one."""
+        """Iterate over the transactions after `commit_ts`."""
         return iter(self._tail.transactions[commit_ts:])
 
     def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """All of an agent, in one portion."""
+        """Yield an agent's transactions from `start` to `end` as one batch."""
         yield self._tail.of_agent(agent, start, end)
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """The write that made a version."""
+        """Return the operation that wrote this version and its `commit_ts`, or None."""
         return self._tail.written(record, version)
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
-        """The last ones."""
+        """Iterate over (id, `commit_ts`) of the last `number` transactions."""
         return ((item.txn_id, item.commit_ts) for item in self._tail.transactions[-number:])
 
     def archive(self, commit_ts: int) -> None:
-        """There is nothing to compact."""
+        """Do nothing, because there are no files."""
 
     def compact(self, commit_ts: int) -> None:
-        """There is nothing to compact."""
+        """Do nothing, because there are no files."""
 
     def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, because there are no files."""

@@ -1,17 +1,14 @@
-"""The event log: transactions in a write-ahead log, old ones in compressed archives.
+"""The default storage, which keeps recent transactions in a write-ahead log and older ones in compressed archives.
 
-============================  =====================================================================================================
-`events/`                     transactions since the last compaction, in segments (`wal.segmented`): each is a record, with its `commit_ts`
-                              for a number
-`events.end`                  the newest segment of the log (`wal.end_mark`)
-`history/FIRST-LAST.events`   archives, named for the transactions in them; never changed
-============================  =====================================================================================================
+- `events/` is the log (see `wal.segmented`) since the last compaction.  Each transaction is one record, numbered by its `commit_ts`.
+- `events.end` names the newest segment of the log (see `wal.end_mark`).
+- `history/FIRST-LAST.events` are immutable archives, named after the transactions that they hold.
 
-**Compaction** moves what a snapshot covers from the log to an archive, in two steps: the archive becomes durable, then the log drops the
-segments that have nothing else.  So events may stand in both, and a start takes them from the archives.  Ten small archives become one,
-which is then used in their place.  The next compaction removes what is not in use.
+**Compaction** moves the transactions that a snapshot covers from the log to an archive.  First the archive becomes durable, then the log
+drops the segments that hold only archived transactions.  An event can therefore be in both places, and recovery uses the archived copy.
+Ten small archives are merged into one.  Each compaction removes the archives that are no longer in use.
 
-Each rule is a small method: planted bugs override one.
+Each rule is a small method, so that a planted bug can override it.
 """
 
 from __future__ import annotations
@@ -31,10 +28,10 @@ from .storage import END_MARK, DamageError, Tail, UnknownOutcomeError, check_com
 __all__ = ["EventLog"]
 
 LARGE = 4 * 2**20
-"""Bytes of an archive that is left as it is, as is one of 5000 transactions: who reads one event decompresses them all."""
+"""Archives with this many bytes, or more than 5000 transactions, are not merged.  Reading one event decompresses its whole archive."""
 
 PORTION = 10_000
-"""Transactions that are appended at once when a log is converted."""
+"""Transactions to append at once when an old log is converted."""
 
 _NAME = re.compile(r"(\d{16,19})-(\d{16,19})\.events")
 
@@ -43,12 +40,12 @@ Span = tuple[int, int]
 
 
 class EventLog:
-    """Transactions below one directory; see `Storage`.  With `synced` off, `append` does not wait for the disk."""
+    """A `Storage` made of a write-ahead log and archives.  If `synced` is False, `append` skips the fsync."""
 
     wal_type = SegmentedLog
     segment_size = 1 << 20
     merge_at = 10
-    """How many small archives become one."""
+    """The number of small archives that triggers a merge."""
 
     def __init__(self, directory: Path, *, synced: bool = True) -> None:
         self.last = 0
@@ -61,12 +58,13 @@ class EventLog:
         self._archived = 0
         self._history = directory / "history"
         self._view: tuple[tuple[Span, ...], Tail] = ((), Tail())
-        """The archives, in order, and what else is in the log.  One attribute, since replays read it from other threads."""
+        """The archives in order, and the unarchived transactions.  They share one attribute so that replay threads see a consistent pair.
+        """
 
     # ---- opening
 
     def open(self, committed: int) -> None:
-        """Read the log; see `Storage.open`."""
+        """Open the archives and the log.  See `Storage.open`."""
         make_directory(self._history)
         archives = _chain(self._found())
         end = archives[-1][1] if archives else 0
@@ -86,17 +84,17 @@ class EventLog:
             raise DamageError(f"{error}; {ADVICE}") from error
         self._view = (archives, self._view[1])
         if archives:
-            sync_directory(self._history)  # after a process kill the latest name may be in the page cache only
+            sync_directory(self._history)  # after a process kill, the newest archive's name may be only in the page cache
             self.fill_up()
 
     def _found(self) -> list[Span]:
         return sorted((int(match[1]), int(match[2])) for path in self._history.iterdir() if (match := _NAME.fullmatch(path.name)))
 
     def _take_in(self, log: SegmentedLog, archived: int) -> None:
-        """Take in what the log has after this event.
+        """Load the log's transactions after number `archived`.
 
         Raises:
-            DamageError: something is missing.
+            DamageError: Transactions are missing or cannot be decoded.
         """
         for damage in log.report.damaged:
             if damage.first is not None:
@@ -119,20 +117,20 @@ class EventLog:
         self.take(self.unarchived(transactions, archived))
 
     def join(self, records: Sequence[Transaction]) -> Sequence[Transaction]:
-        """The transactions of all records."""
+        """Convert decoded records to transactions.  Each record is already a whole transaction."""
         return records
 
     def unarchived(self, transactions: Sequence[Transaction], archived: int) -> Sequence[Transaction]:
-        """Those that are in no archive, if archives have all up to this event."""
+        """Return the transactions after number `archived`."""
         return transactions[archived + 1 - transactions[0].commit_ts :] if transactions else ()
 
     def take(self, transactions: Sequence[Transaction]) -> None:
-        """These are part of the log now."""
+        """Add transactions to the in-memory tail, and advance `last`."""
         self._view[1].add(transactions)
         self.last += len(transactions)
 
     def _convert(self, path: Path, archived: int, committed: int) -> None:
-        """Let a log in one file go on in segments.  The file is removed when they are durable; until then it is all that counts."""
+        """Convert an old single-file log to segments.  The old file stays authoritative until they are durable, and is then removed."""
         old = OldLog.read(path)
         check_committed(path, old.base + len(old.transactions), committed)
         if old.base > archived:
@@ -150,7 +148,7 @@ class EventLog:
     # ---- committing
 
     def append(self, transactions: Sequence[Transaction]) -> None:
-        """Write them, and make them durable; see `Storage.append`."""
+        """Write transactions and make them durable.  See `Storage.append`."""
         log = self._opened
         if log.failed or log.next_sequence <= self.last:
             self._mend()
@@ -164,22 +162,22 @@ class EventLog:
         self.take(transactions)
 
     def writes(self, transactions: Sequence[Transaction]) -> Sequence[Sequence[bytes]]:
-        """The records of transactions that are committed together, as they are written: at once.  One transaction is one record."""
+        """Encode a group commit as a sequence of writes.  There is a single write, with one record per transaction."""
         return ([pack(transaction) for transaction in transactions],)
 
     def make_durable(self) -> None:
-        """Nobody is answered before this has returned."""
+        """Sync the log, unless fsync is off.  No commit is acknowledged before this returns."""
         if self._synced:
             self._opened.sync()
 
     def take_back(self, error: OSError) -> None:
-        """Remove what a failed commit has left in the log.
+        """Remove the records of a failed commit from the log.
 
         Raises:
-            UnknownOutcomeError: that fails, too, and it may be whole.
+            UnknownOutcomeError: The rollback failed too, so the commit may be complete on disk.
         """
         if not self._opened.failed:
-            return  # there was no room for another segment
+            return  # there was no space for a new segment, so nothing was written
         try:
             self._mend()
         except OSError:
@@ -190,7 +188,7 @@ class EventLog:
             raise UnknownOutcomeError(f"{reason}; whether it was applied shows after the next start") from error
 
     def _mend(self) -> None:
-        """Go on after an error, with what was committed and nothing else."""
+        """Restore the log after an error, so that it holds exactly the committed transactions."""
         log = self._opened
         if log.failed:
             log.roll_back()
@@ -198,10 +196,11 @@ class EventLog:
         self.fill_up()
 
     def fill_up(self) -> None:
-        """Let the log have all that it should have: without fsync it may have lost its end, of which archives have the older part.
+        """Append the transactions that the log lacks, from the archives and from memory.
 
-        The log gets that part back.  If it went on behind a gap instead, and lost power before the segment in front of the gap is removed
-        for good, the next start would take the gap for damage.  Only a damaged archive leaves no choice.
+        Without fsync, the log can lose records that are already archived.  Skipping them would leave a gap.  If power failed before the
+        older segment was durably removed, the next start would treat that gap as damage.  So records are skipped only if their archive is
+        damaged.
         """
         log, tail = self._opened, self._view[1]
         if log.next_sequence <= tail.base:
@@ -219,16 +218,16 @@ class EventLog:
     # ---- reading
 
     def since(self, commit_ts: int) -> Iterator[Transaction]:
-        """All transactions after this one; see `Storage.since`."""
+        """Yield the transactions after `commit_ts`.  See `Storage.since`."""
         for transactions in self._portions(commit_ts + 1, self.last, None):
             yield from transactions
 
     def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """One portion for each archive that has any, and one for the log."""
+        """Iterate over an agent's transactions, with one batch for each relevant archive and one for the log."""
         return self._portions(max(start, 1), end, agent)
 
     def _portions(self, start: int, end: int, agent: Agent | None) -> Iterator[Sequence[Transaction]]:
-        """Transactions of one agent, or all.  The place of the next one is looked up anew each time, since a compaction may move it."""
+        """Yield batches of `agent`'s transactions, or of all for None.  Locate each batch anew, because a compaction may have moved it."""
         while start <= end:
             archives, tail = self._view
             if start > tail.base:
@@ -244,7 +243,7 @@ class EventLog:
             start = span[1] + 1
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """Look in the log, then in the archives, latest first."""
+        """Find the write of a version.  Search the log first, then the archives from newest to oldest."""
         archives, tail = self._view
         found = tail.written(record, version)
         for span in reversed(archives):
@@ -258,7 +257,7 @@ class EventLog:
         return found
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
-        """The ids in the log and in as many archives as it takes."""
+        """Yield (id, `commit_ts`) from the log and from enough archives to cover the last `number` transactions."""
         archives, tail = self._view
         for span in archives:
             if span[1] > self.last - number:
@@ -270,7 +269,7 @@ class EventLog:
         yield from ((item.txn_id, item.commit_ts) for item in tail.transactions)
 
     def _archive(self, span: Span) -> Archive | None:
-        """An archive's content; None if another has taken its place meanwhile."""
+        """Read an archive.  Return None if a merge has replaced it meanwhile."""
         path = self._path(span)
         try:
             return Archive(read_file(path), *span)
@@ -285,7 +284,7 @@ class EventLog:
     # ---- compaction
 
     def archive(self, commit_ts: int) -> None:
-        """Make an archive of what the log holds up to this event, durable."""
+        """Merge small archives, then durably archive the log's transactions up to `commit_ts`."""
         self.merge()
         covered = self._covered(commit_ts)
         if covered:
@@ -293,7 +292,7 @@ class EventLog:
             self._archived = commit_ts
 
     def compact(self, commit_ts: int) -> None:
-        """The log is cut only when the archive is durable: until then it is all that there is."""
+        """Truncate the log up to `commit_ts`, but only if the archive is durable.  Until then the log is the only copy."""
         if self._covered(commit_ts) and self._archived == commit_ts:
             self.cut(commit_ts)
 
@@ -302,7 +301,7 @@ class EventLog:
         return tail.transactions[: max(commit_ts - tail.base, 0)]
 
     def cut(self, commit_ts: int) -> None:
-        """Forget what the log has up to this event.  The archive is in use from then on, even if the disk fails here."""
+        """Drop the log's transactions up to `commit_ts`.  Reads switch to the archive even if truncating the files fails."""
         archives, before = self._view
         tail = Tail(commit_ts)
         tail.add(before.transactions[commit_ts - before.base :])
@@ -310,14 +309,14 @@ class EventLog:
         self._opened.truncate_before(commit_ts + 1)
 
     def merge(self) -> None:
-        """Make one archive of the latest small ones, if there are enough, and remove what is not in use."""
+        """Merge the newest small archives if there are at least `merge_at`, and remove unused archive files."""
         archives, tail = self._view
         place = len(archives)
         while place and self._is_small(archives[place - 1]):
             place -= 1
         small = archives[place:]
         if len(small) >= self.merge_at:
-            with suppress(DamageError):  # what is damaged is told of by who reads it, and stays as it is
+            with suppress(DamageError):  # leave a damaged archive alone, because reading it reports the damage
                 transactions = list(self._all_of(small))
                 merged = (small[0][0], small[-1][1])
                 replace_ordinary(self._path(merged), encode_archive(transactions))
@@ -336,16 +335,16 @@ class EventLog:
             yield from archive.transactions()
 
     def close(self) -> None:
-        """Close the log; it is as it would be after a crash if the disk fails."""
+        """Close the log.  A disk error is ignored, and leaves the log as a crash would."""
         if self._log is not None:
             with suppress(OSError):
                 self._log.close()
 
 
 def _chain(archives: Sequence[Span]) -> tuple[Span, ...]:
-    """Those of the archives that follow each other from the first event on, the larger where two begin alike.
+    """Return the archives that cover consecutive events from 1 on.  If two start at the same event, use the longer one.
 
-    The others have become part of a larger one.
+    The other archives were merged into longer ones.
     """
     longest = dict(sorted(archives))
     used: list[Span] = []
@@ -357,5 +356,5 @@ def _chain(archives: Sequence[Span]) -> tuple[Span, ...]:
 
 
 def _touches(transaction: Transaction, agent: Agent) -> bool:
-    """Whether a transaction wrote records of an agent."""
+    """Return whether a transaction changed any of `agent`'s records."""
     return any((item.namespace, item.agent_id) == agent for item in transaction.operations)

@@ -1,12 +1,12 @@
-"""Transactions in an SQLite database, through apsw; needs the extra `sqlite`.
+"""A storage that keeps transactions in SQLite, through apsw.  It needs the extra `sqlite`.
 
-`statehouse.db` has a row for each transaction, and one for each write, by which the transactions of an agent and the one that made a
-version are found.  It is in WAL mode, with `synchronous=FULL`: each commit is one fsync, and none is lost.
+`statehouse.db` has a row for each transaction and a row for each write.  The write rows index the transactions by agent and by record
+version.  The database uses WAL mode with `synchronous=FULL`, so each commit is durable after one fsync.
 
-SQLite has no checksums for its pages, so transactions have their own.  Rows of writes need none: versions have no gaps, which shows one
-that is missing, and what a row leads to must hold that write.
+SQLite has no page checksums, so each transaction row has its own.  Write rows need none.  A missing row shows as a gap in the versions, and
+the transaction that a row points to must contain that write.
 
-SQLite takes damage in the middle of its WAL for the end of it.  `CommitMark` tells the difference.
+SQLite treats damage in the middle of its WAL as the end of the WAL.  `CommitMark` detects the resulting loss.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ from .storage import DamageError, UnknownOutcomeError, check_committed, find_wri
 __all__ = ["SqliteStorage"]
 
 APPLICATION = 0x4B505348
-"""What `file` and SQLite's own tools know a database of ours by: "KPSH"."""
+"""The SQLite application id, "KPSH", by which tools such as `file` recognize the database."""
 
 VERSION = 1
 PORTION = 500
 CHECKED = 64 * 2**20
-"""Bytes up to which the whole database is checked at each start; it takes about a second for 200 MB."""
+"""Databases up to this many bytes get a full integrity check at each start.  The check takes about a second per 200 MB."""
 
 _TABLES = (
     "CREATE TABLE events (commit_ts integer primary key, txn_id text not null, operations blob not null, checksum integer not null)",
@@ -45,7 +45,7 @@ _TABLES = (
 
 
 class SqliteStorage:
-    """Transactions in one database; see `Storage`.  With `synced` off, `append` does not wait for the disk."""
+    """A `Storage` in one SQLite database.  If `synced` is False, `append` skips the fsync."""
 
     def __init__(self, directory: Path, *, synced: bool = True) -> None:
         self.last = 0
@@ -55,13 +55,13 @@ class SqliteStorage:
         self._synced = synced
         self._writer: apsw.Connection | None = None
         self._readers: list[apsw.Connection] = []
-        """Connections that nobody uses now; one can be used by one thread at a time."""
+        """Idle read connections.  Each connection serves one thread at a time."""
 
     def open(self, committed: int) -> None:
-        """Open the database; see `Storage.open`."""
+        """Open the database.  See `Storage.open`."""
         with self._errors():
             self._writer = database = connect(str(self._path))
-            # Until all is well nothing may be changed, and closing would move the WAL into the database.
+            # Closing normally checkpoints the WAL.  Prevent that until all checks pass, so that a rejected database stays unchanged.
             database.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             self._check(database)
             database.set_busy_timeout(5000)
@@ -77,10 +77,10 @@ class SqliteStorage:
             self.make_durable(database)
 
     def make_durable(self, database: apsw.Connection) -> None:
-        """Make durable what a killed process has not synced, also if an fsync had failed before, and move it into the database.
+        """Make any unsynced commits of a killed process durable, and checkpoint them into the database.
 
-        A page whose fsync failed counts as written, so that another fsync does nothing for it: the WAL is written again first, in place,
-        which needs no space.  That the WAL is empty at the end is made durable, too, so that nothing of it returns after a power loss.
+        The WAL is first rewritten in place, which needs no free space.  That is necessary because a failed fsync marks pages clean, and
+        later fsyncs skip them.  The emptied WAL is synced too, so that its old content cannot return after a power loss.
         """
         self._write_wal_again()
         with suppress(apsw.FullError):
@@ -95,18 +95,18 @@ class SqliteStorage:
             os.fsync(wal)
 
     def _sync_wal(self) -> None:
-        """Make the WAL durable, and its name: SQLite syncs that once, when it makes the file, whether that fails or not."""
+        """Sync the WAL and its directory entry.  SQLite syncs the entry only once, at creation, even if that sync fails."""
         with self._wal() as wal:
             os.fsync(wal)
         sync_directory(self._path.parent)
 
     @contextmanager
     def _wal(self) -> Iterator[int]:
-        with open(f"{self._path}-wal", "rb+", buffering=0) as wal:  # noqa: PTH123  # the database's own name, and an ending
+        with open(f"{self._path}-wal", "rb+", buffering=0) as wal:  # noqa: PTH123  # the database's path plus a suffix
             yield wal.fileno()
 
     def _check(self, database: apsw.Connection) -> None:
-        """Refuse what is not ours, or damaged."""
+        """Raise DamageError if the database is damaged, or belongs to another program or version."""
         tables = tuple(sql for (sql,) in database.execute("select sql from sqlite_schema where sql is not null order by rowid"))
         if not tables:
             return
@@ -121,7 +121,7 @@ class SqliteStorage:
                 raise DamageError(f"{self._path} is damaged: {str(problem).splitlines()[0][:200]}; restore the directory from a copy")
 
     def append(self, transactions: Sequence[Transaction]) -> None:
-        """Add rows in one transaction; see `Storage.append`."""
+        """Insert transactions in one SQLite transaction.  See `Storage.append`."""
         database = self._writer
         assert database is not None
         events, writes = [], []
@@ -152,12 +152,12 @@ class SqliteStorage:
         self.last = transactions[-1].commit_ts
 
     def begin_anew(self, database: apsw.Connection) -> None:
-        """Move everything into the database, and begin the WAL again, after an fsync that failed.
+        """Checkpoint and empty the WAL after a failed fsync.
 
-        What that should have made durable never will be, and SQLite leaves the end of the last commit's padding to the next fsync.  So
-        there may be a gap in the WAL now, and a power loss would take all that follows it, however well that was synced.
+        The pages of that fsync will never reach the disk.  They can include the previous commit's padding, which SQLite leaves to the next
+        fsync.  The WAL may therefore have a gap, and a power loss would lose every later commit, even a synced one.
 
-        That the WAL is empty is made durable before anybody is told so: what it held would come back otherwise.
+        The empty WAL is synced before `in_doubt` is cleared, because its old content could otherwise return.
         """
         busy, _, _ = database.execute("pragma wal_checkpoint(truncate)").get
         if busy:
@@ -166,13 +166,12 @@ class SqliteStorage:
         self.in_doubt = False
 
     def take_back(self, database: apsw.Connection) -> None:
-        """Remove, durably, what a commit has left in the WAL for which there was no space.
+        """Durably remove a commit that ran out of space from the WAL.
 
-        After the commit SQLite fills up the sector that it ends in.  If that is what fails, all of the commit is there, and the next start
-        would find it.
+        SQLite pads the last sector after a commit.  If only the padding failed, the commit is complete and the next start would find it.
 
         Raises:
-            UnknownOutcomeError: that fails, too.
+            UnknownOutcomeError: The removal failed too.
         """
         self.in_doubt = True
         try:
@@ -182,13 +181,13 @@ class SqliteStorage:
             raise UnknownOutcomeError(f"{reason}; whether it was applied shows after the next start") from error
 
     def since(self, commit_ts: int) -> Iterator[Transaction]:
-        """All transactions after this one."""
+        """Yield the transactions after `commit_ts`."""
         while portion := self._rows("select * from events where commit_ts > ? order by commit_ts limit ?", commit_ts, 20 * PORTION):
             yield from portion
             commit_ts = portion[-1].commit_ts
 
     def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """Portions of 500."""
+        """Yield an agent's transactions from `start` to `end`, in batches of 500."""
         writes = self._writes(agent)
         numbers = sorted(commit_ts for commit_ts in writes if start <= commit_ts <= end)
         for place in range(0, len(numbers), PORTION):
@@ -201,7 +200,7 @@ class SqliteStorage:
             yield portion
 
     def _writes(self, agent: Agent) -> dict[int, int]:
-        """How many records of an agent each transaction wrote."""
+        """Return, by `commit_ts`, how many of `agent`'s records each transaction wrote."""
         query = "select key, version, commit_ts from writes where namespace = ? and agent_id = ? order by key, version"
         with self._reader() as database:
             rows: list[Any] = database.execute(query, agent).fetchall()
@@ -219,30 +218,30 @@ class SqliteStorage:
         return DamageError(f"{self._path} is damaged: it lacks {what[:200]}; restore the directory from a copy")
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """The write that made a version."""
+        """Return the operation that wrote this version and its `commit_ts`, or None."""
         query = "select events.* from writes join events using (commit_ts) where namespace = ? and agent_id = ? and key = ? and version = ?"
         return find_write(self._rows(query, *record, version), record, version)
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
-        """The last ones."""
+        """Yield (id, `commit_ts`) of the last `number` transactions."""
         with self._reader() as database:
             yield from database.execute(
                 "select txn_id, commit_ts from events where commit_ts > ? order by commit_ts", (self.last - number,)
             )
 
     def sync(self) -> None:
-        """Make everything durable."""
+        """Make all commits durable."""
         if not self._synced:
             assert self._writer is not None
             with self._errors():
                 self._writer.execute("pragma wal_checkpoint(full)")
 
-    def archive(self, commit_ts: int) -> None:  # noqa: ARG002  # everything is durable after it
-        """Old transactions stay where they are: they are found by their number."""
+    def archive(self, commit_ts: int) -> None:  # noqa: ARG002  # all transactions become durable
+        """Sync the database.  Old transactions stay in place, because they are indexed by number."""
         self.sync()
 
     def compact(self, commit_ts: int) -> None:
-        """As `archive`."""
+        """Do nothing.  Old transactions do not slow down recovery."""
 
     def close(self) -> None:
         """Close all connections."""
@@ -265,7 +264,7 @@ class SqliteStorage:
 
     @contextmanager
     def _reader(self) -> Iterator[apsw.Connection]:
-        """A connection that nobody else uses."""
+        """Borrow a read connection for exclusive use."""
         with self._errors():
             database = self._readers.pop() if self._readers else connect(str(self._path), flags=apsw.SQLITE_OPEN_READONLY)
             yield database
@@ -273,7 +272,7 @@ class SqliteStorage:
 
     @contextmanager
     def _errors(self) -> Iterator[None]:
-        """What SQLite finds wrong, as `Storage` says it."""
+        """Convert SQLite's exceptions into those that `Storage` specifies."""
         try:
             yield
         except (apsw.CorruptError, apsw.NotADBError, apsw.FormatError, ValueError) as error:

@@ -1,12 +1,12 @@
-"""Begins a service again whenever it ends, as systemd does with `Restart=always`, `RestartSec` and `MemoryMax`.
+"""Restart a service whenever it exits, as systemd does with `Restart=always`, `RestartSec` and `MemoryMax`.
 
-The rules know neither processes nor hosts: a service is an async function that runs until it has ended and says how.  `Process` is one for
-a real process; in a simulated host it is the daemon's own program:
+A service is an async function that runs until the service exits, and may return a description of the exit.  `Process.run` is the service
+for a real process.  In a simulated host, the service is the daemon's own function::
 
     supervisor = Supervisor(lambda: live(settings, log=log), log=log, limit=lambda: host.memory_limit, memory=used)
     await supervisor.run()
 
-A service that takes more memory than its limit is ended at once, without a chance to clean up if it is a process, and begun again.
+A service that exceeds its memory limit is cancelled and restarted.  A real process is killed without a chance to clean up.
 """
 
 from __future__ import annotations
@@ -25,19 +25,24 @@ from .grpc_address import AddressError
 __all__ = ["Process", "Supervisor", "supervise_command"]
 
 CHECK = 0.25
-"""Seconds between looks at the memory."""
+"""Seconds between memory checks."""
 
 PATIENCE = 15.0
-"""Seconds that a process has to end in good order."""
+"""Seconds that a process gets to shut down cleanly."""
 
 EXPECTED = (OSError, MemoryError, DirectoryError, DamageError, AddressError)
-"""With these a program in a host may end; any other error is a defect of it, which nobody should hide."""
+"""Exceptions that count as an ordinary exit of a service.  Any other exception is a bug, and propagates."""
 
 
 class Supervisor:
-    """Runs a service for ever.
+    """A supervisor that runs a service and restarts it whenever it exits.
 
-    `memory` says how many bytes it takes, `limit` how many it may, or None; both are asked all the time, as limits change.
+    Args:
+        service: An async function that runs the service once.
+        log: Called with a line for each restart.
+        restart_sec: Seconds to wait before a restart.
+        limit: Returns the memory limit in bytes, or None.  It is polled, because the limit can change.
+        memory: Returns the service's memory use in bytes.  If None, no limit is enforced.
     """
 
     def __init__(
@@ -50,9 +55,9 @@ class Supervisor:
         memory: Callable[[], int] | None = None,
     ) -> None:
         self.restarts = 0
-        """How often the service was begun again."""
+        """The number of restarts so far."""
         self.ending = False
-        """Set this to let the present run of the service be the last."""
+        """Set this to True to prevent further restarts."""
         self._service = service
         self._log = log
         self._restart_sec = restart_sec
@@ -60,7 +65,7 @@ class Supervisor:
         self._memory = memory
 
     async def run(self) -> None:
-        """Run the service again and again, until this is cancelled or `ending`."""
+        """Run and restart the service until this call is cancelled or `ending` is set."""
         while True:
             how = await self._run_once()
             if self.ending:
@@ -70,7 +75,7 @@ class Supervisor:
             await trio.sleep(self._restart_sec)
 
     async def _run_once(self) -> str:
-        """Run it once; returns how it ended."""
+        """Run the service once, and return a description of its exit."""
         with trio.CancelScope() as scope:
             how = "ended"
             killed = ""
@@ -98,16 +103,16 @@ class Supervisor:
 
 
 class Process:
-    """A service that is an operating-system process.  Its standard input is a pipe from here, which ends when this process does."""
+    """A service that runs as a child process.  Its standard input is a pipe that closes when the supervisor exits."""
 
     def __init__(self, command: Sequence[str]) -> None:
         self.code: int | None = None
-        """The exit code of its last run; negative: the signal that ended it."""
+        """The exit code of the last run.  A negative code is the signal that killed the process."""
         self._command = list(command)
         self._process: trio.Process | None = None
 
     async def run(self) -> str:
-        """Run it until it ends; if this is cancelled it is killed."""
+        """Run the process and return a description of its exit.  Cancellation kills the process."""
         process = await trio.lowlevel.open_process(self._command, stdin=subprocess.PIPE)
         self._process = process
         try:
@@ -125,14 +130,14 @@ class Process:
         return f"ended with exit code {self.code}"
 
     async def stop(self) -> None:
-        """Ask it to end, and wait for that for a while."""
+        """Send SIGTERM, and wait up to `PATIENCE` seconds for the process to exit."""
         if self._process is not None:
             self._process.terminate()
             with trio.move_on_after(PATIENCE):
                 await self._process.wait()
 
     def memory(self) -> int:
-        """Bytes of memory that it takes; 0 where the system does not tell."""
+        """Return the process's resident memory in bytes, or 0 if it is unavailable."""
         if self._process is None:
             return 0
         try:
@@ -143,9 +148,9 @@ class Process:
 
 
 async def supervise_command(command: Sequence[str], restart_sec: float, memory_max: int | None, log: Callable[[str], None]) -> int:
-    """Supervise a command until SIGTERM or SIGINT, which end it in good order; returns the exit code.
+    """Supervise a command until SIGTERM or SIGINT, then stop it cleanly and return an exit code.
 
-    If already its first run ends with code 3, which stands for bad settings or a directory in use, nothing is repeated.
+    Do not restart the command if its first run exits with code 3, which means bad settings or a locked directory.
     """
     process = Process(command)
     code = 0

@@ -1,16 +1,16 @@
-"""Transactions that are under way, and the memory of those that have ended.
+"""The table of open transactions, and the outcomes of recent ones.
 
-Writes are staged here under the transaction's id; nobody sees them until they are committed.  A transaction that is not committed in time
-expires.  Ids of ended transactions are remembered so that a repeated commit is told what became of the first: those of the last 100,000
-committed transactions, across restarts, and of the last 10,000 that were aborted or expired, until the daemon ends.
+Writes are staged under the transaction's id, and are invisible until the commit.  A transaction that is not committed in time expires.
+Outcomes are remembered so that a retried commit gets the result of the first attempt.  The last 100,000 commits are remembered across
+restarts.  The last 10,000 aborted or expired transactions are remembered until the daemon exits.
 
-**Undecided** is a transaction of which the disk does not say whether it was written.  It stays so until the storage has decided: nobody is
-told before that nothing of it was applied.  Its writes are kept for a while, so that it can be committed again.
+A transaction is **undecided** if a disk error leaves it unknown whether the commit was written.  It is not reported as failed until the
+storage has resolved the doubt.  Its writes are kept for a while, so that it can be committed again.
 
-What is staged lies in memory, so there are limits: for one transaction, and for all together.  A write beyond them is refused, and the
-transaction is as it was before.
+Staged writes are in memory, so their size is limited, both per transaction and in total.  A write that exceeds a limit is rejected and
+leaves the transaction unchanged.
 
-Nothing here waits or knows a clock: times are given, in seconds of a clock that never goes back.
+Nothing here blocks or reads a clock.  Callers pass the time, in seconds of a monotonic clock.
 """
 
 from __future__ import annotations
@@ -37,45 +37,45 @@ __all__ = [
 ]
 
 REMEMBERED = 100_000
-"""How many committed transactions are known by their ids, at least."""
+"""Minimum number of committed transaction ids to remember."""
 
 REMEMBERED_FAILED = 10_000
-"""The same for those that were aborted or expired."""
+"""Minimum number of aborted or expired transaction ids to remember."""
 
 MOST_RECORDS = 10_000
-"""Records that one transaction may write."""
+"""Maximum number of records that one transaction may write."""
 
 MOST_BYTES = 64_000_000
-"""Bytes of names and values that one transaction may write."""
+"""Maximum size in bytes of the names and values in one transaction."""
 
 MOST_HELD = 256_000_000
-"""The same for all transactions that are under way."""
+"""Maximum size in bytes of all open transactions together."""
 
 KEPT = 600.0
-"""Seconds for which a staged transaction that is undecided can be committed again, at least."""
+"""Seconds added to the deadline of an undecided staged transaction, so that it can be committed again."""
 
 OVERHEAD = 400
-"""Bytes that a transaction, and each of its writes, takes besides."""
+"""Bytes of overhead that are counted for each transaction and for each write."""
 
 
 class TransactionError(Exception):
-    """A transaction cannot do what was asked; the sentence says why."""
+    """The request is invalid for this transaction.  The message gives the reason."""
 
 
-class Unknown(TransactionError):  # noqa: N818  # named for what the transaction is
+class Unknown(TransactionError):  # noqa: N818  # named for the state of the transaction
     """No transaction has this id: it never began, or the daemon was restarted since."""
 
 
 class Expired(TransactionError):  # noqa: N818
-    """It was not committed in time, and nothing of it is kept."""
+    """The transaction was not committed in time, and its writes were discarded."""
 
 
 class Finished(TransactionError):  # noqa: N818
-    """It was committed or aborted before."""
+    """The transaction was already committed or aborted, or its id is in use."""
 
 
 class AlreadyCommitted(Finished):
-    """It was committed before, as `commit_ts`; nothing is applied twice."""
+    """The transaction was already committed, with the number `commit_ts`.  It is not applied again."""
 
     def __init__(self, txn_id: str, commit_ts: int) -> None:
         super().__init__(f"transaction {txn_id} was already committed, with commit_ts {commit_ts}")
@@ -83,11 +83,11 @@ class AlreadyCommitted(Finished):
 
 
 class TooLarge(TransactionError):  # noqa: N818
-    """There is no room for what it wants to write."""
+    """The request exceeds a size limit."""
 
 
 class Staged:
-    """A transaction that has not ended: its writes (None: delete), the last one of each record, and how many bytes it takes."""
+    """An open transaction.  `writes` has the last value for each record, or None for a delete.  `size` is in bytes."""
 
     __slots__ = ("committing", "deadline", "size", "txn_id", "writes")
 
@@ -109,19 +109,19 @@ class Transactions:
         self._failed: dict[str, str] = {}
         self._undecided: set[str] = set()
         self.held = 0
-        """Bytes that those under way take."""
+        """The total size in bytes of the open transactions."""
 
     def __len__(self) -> int:
-        """How many are under way."""
+        """Return the number of open transactions."""
         return len(self._staged)
 
     def begin(self, txn_id: str, now: float, timeout: float) -> None:
-        """Begin a transaction that may take `timeout` seconds.  One that is under way with this id goes on.
+        """Begin a transaction that expires after `timeout` seconds.  Do nothing if it is already open.
 
         Raises:
-            Finished: it has ended.
-            TooLarge: there are too many.
-            UnknownOutcomeError: it is undecided.
+            Finished: The transaction has ended.
+            TooLarge: The open transactions have reached their total size limit.
+            UnknownOutcomeError: The transaction is undecided.
         """
         self.expire(now)
         if txn_id in self._staged:
@@ -134,11 +134,11 @@ class Transactions:
         heappush(self._deadlines, (now + timeout, txn_id))
 
     def open(self, txn_id: str, now: float) -> Staged:
-        """A transaction that takes writes.
+        """Return the open transaction with this id.
 
         Raises:
-            TransactionError: it does not.
-            UnknownOutcomeError: it is undecided, and its writes are kept no longer.
+            TransactionError: The transaction is unknown, expired, finished or being committed.
+            UnknownOutcomeError: The transaction is undecided, and its writes are no longer kept.
         """
         staged = self._staged.get(txn_id)
         if staged is None:
@@ -154,8 +154,8 @@ class Transactions:
         """Stage a write.
 
         Raises:
-            TransactionError: the transaction takes none, or no more.
-            UnknownOutcomeError: it is undecided, and may have been committed as it is.
+            TransactionError: The transaction is not open, or the write exceeds a limit.
+            UnknownOutcomeError: The transaction is undecided, so it may already be committed without this write.
         """
         if txn_id in self._undecided:
             raise undecided(txn_id)
@@ -171,11 +171,11 @@ class Transactions:
         staged.writes[record] = value
 
     def whole(self, txn_id: str, writes: dict[RecordKey, bytes | None]) -> Staged:
-        """A transaction that came with all its writes.  It does not expire.
+        """Register and return a transaction that arrived with all its writes.  It does not expire.
 
         Raises:
-            Finished: its id is that of another.
-            TooLarge: there is no room for it.
+            Finished: The id is already in use.
+            TooLarge: The transaction exceeds a size limit.
         """
         if txn_id in self._committed or txn_id in self._failed:
             raise self._ended(txn_id)
@@ -191,7 +191,7 @@ class Transactions:
         return staged
 
     def _take(self, staged: Staged, size: int) -> None:
-        """Let a transaction have so many bytes more."""
+        """Add `size` bytes to a transaction's size, or raise TooLarge if that exceeds a limit."""
         if staged.size + size > MOST_BYTES:
             raise TooLarge(f"transaction {staged.txn_id} would have more than {MOST_BYTES} bytes, which is the most for one: use several")
         if self.held + size > MOST_HELD:
@@ -200,11 +200,11 @@ class Transactions:
         self.held += size
 
     def abort(self, txn_id: str, now: float) -> None:
-        """Forget its writes; nothing to do if that was done.
+        """Discard a transaction's writes.  Do nothing if it was already aborted or has expired.
 
         Raises:
-            TransactionError: it is unknown, or committed.
-            UnknownOutcomeError: it is undecided, or being committed.
+            TransactionError: The transaction is unknown or committed.
+            UnknownOutcomeError: The transaction is undecided or being committed.
         """
         if txn_id in self._undecided:
             raise undecided(txn_id)
@@ -218,14 +218,14 @@ class Transactions:
             self._fail(txn_id, "aborted")
 
     def committed(self, transaction: Transaction) -> None:
-        """It is durable now."""
+        """Record that a transaction is durable, and release its staged writes."""
         txn_id = transaction.txn_id
         self.held -= self._staged.pop(txn_id).size
         self._committed[txn_id] = transaction.commit_ts
         self._forget_old()
 
     def remember(self, ids: Iterable[tuple[str, int]]) -> None:
-        """These ids and `commit_ts` are of transactions that were committed."""
+        """Remember (id, `commit_ts`) pairs of transactions that were committed earlier."""
         self._committed.update(ids)
         self._forget_old()
 
@@ -235,20 +235,20 @@ class Transactions:
                 del self._committed[txn_id]
 
     def expire(self, now: float) -> None:
-        """Forget the writes of those whose time is over, unless they are being committed."""
+        """Discard the transactions whose deadline has passed, except those that are being committed."""
         while self._deadlines and self._deadlines[0][0] < now:
             deadline, txn_id = heappop(self._deadlines)
             staged = self._staged.get(txn_id)
             if staged is None or staged.deadline != deadline:
                 continue
             if staged.committing:
-                staged.deadline = now + 1.0  # it may fail, and must not stay for ever then
+                staged.deadline = now + 1.0  # check again later, because the commit may fail
                 heappush(self._deadlines, (staged.deadline, txn_id))
             else:
                 self._fail(txn_id, "expired")
 
     def undecided(self, txn_id: str) -> None:
-        """Nobody can say whether it was committed.  One that was staged can be committed again, one that came as a whole can come again."""
+        """Mark a transaction as undecided.  A staged one can be committed again, and one that arrived whole can be sent again."""
         staged = self._staged[txn_id]
         if staged.deadline == inf:
             self.forget(txn_id)
@@ -258,19 +258,19 @@ class Transactions:
         self._undecided.add(txn_id)
 
     def is_undecided(self, txn_id: str) -> bool:
-        """Whether nobody can say if it was committed."""
+        """Return whether the outcome of a transaction's commit is unknown."""
         return txn_id in self._undecided
 
     def decided(self) -> None:
-        """What was undecided was not committed, and never will be unless it is asked for again."""
+        """Record that no undecided transaction was committed.  Each will be committed only if its client retries."""
         self._undecided.clear()
 
     def refuse(self, txn_id: str) -> None:
-        """One that came as a whole is not begun, and a late copy of it must not be either."""
+        """Record a rejected whole transaction as aborted, so that a late duplicate is rejected too."""
         self._note(txn_id, "aborted")
 
     def forget(self, txn_id: str) -> None:
-        """One that came as a whole was not written now, and may come again."""
+        """Drop a whole transaction without recording an outcome, so that it can be sent again."""
         self.held -= self._staged.pop(txn_id).size
 
     def _fail(self, txn_id: str, how: str) -> None:
@@ -284,7 +284,7 @@ class Transactions:
                 del self._failed[old]
 
     def _ended(self, txn_id: str) -> TransactionError | UnknownOutcomeError:
-        """Why a transaction that is not under way takes nothing."""
+        """Return the error for a request on a transaction that is not open."""
         if txn_id in self._committed:
             return AlreadyCommitted(txn_id, self._committed[txn_id])
         if txn_id in self._undecided:
@@ -298,21 +298,21 @@ class Transactions:
 
 
 def undecided(txn_id: str, why: str = "the disk failed while it was written") -> UnknownOutcomeError:
-    """What is told of an undecided transaction whatever is asked, and why it is not decided now."""
+    """Return the error for any request on an undecided transaction.  `why` is the reason that the outcome is unknown."""
     return UnknownOutcomeError(f"nobody can say yet whether transaction {txn_id} was committed: {why}; commit it again")
 
 
 def check_number(txn_id: str, records: int) -> None:
-    """Refuse a transaction that writes too many records.
+    """Check the number of records that a transaction writes.
 
     Raises:
-        TooLarge: this one does.
+        TooLarge: `records` exceeds `MOST_RECORDS`.
     """
     if records > MOST_RECORDS:
         raise TooLarge(f"transaction {txn_id} would write more than {MOST_RECORDS} records, which is the most for one: use several")
 
 
 def _size(record: RecordKey, value: bytes | None) -> int:
-    """Bytes that a staged write takes."""
+    """Return the size in bytes that a staged write counts for."""
     namespace, agent_id, key = record
     return OVERHEAD + len(namespace) + len(agent_id) + len(key) + (len(value) if value else 0)

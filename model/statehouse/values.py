@@ -23,7 +23,7 @@ DEPTH = 96
 """Levels of nested messages in a value.  Protobuf parsers accept 100, and a replay event wraps a value in two."""
 
 MOST = 50_000
-"""Values in one object, at any depth.  Converting them blocks other clients, for about a tenth of a second."""
+"""Maximum number of values in one object, at any depth.  Converting that many blocks other clients for about 0.1 s."""
 
 _OBJECT, _LIST = 3, 2
 """Levels that an object takes (Struct, entry, Value), and a list (ListValue, Value)."""
@@ -33,7 +33,7 @@ _DEEP_LISTS = "the value is nested too deeply: about 45 lists may lie within eac
 
 
 class MalformedError(ValueError):
-    """Bytes that are not a message, or a value that no message can hold."""
+    """The bytes are not a valid message, or a value cannot be put into a message."""
 
 
 def _build_ordered_pool() -> Any:

@@ -1,12 +1,10 @@
-"""Write-ahead logging, in segments.
+"""Segmented write-ahead logs.
 
-==============  ======================================================================================================================
-`SegmentedLog`  for programs that use `os`; many records for each fsync; old segments go when a snapshot has them
-`WalFile`       on a host's disk (`Disk`); one record for each fsync; what a snapshot leaves of it is written anew
-==============  ======================================================================================================================
+- `SegmentedLog` is for programs that use `os`.  One fsync covers many records.  Old segments are dropped once a snapshot covers them.
+- `WalFile` runs on a host's `Disk`.  Its callers sync once per record, and rewrite the remaining records after a snapshot.
 
-Both have the format of `segment`.  They tell a torn write from damage, and what is damaged is a `Damage`: file, offset, reason, and which
-records are lost.  An `EndMark` lets a `SegmentedLog` notice that its newest segment is missing.
+Both use the format described in `segment`, and both distinguish a torn write from damage.  Damage is reported as a `Damage`, with the file,
+the offset, the reason and the lost records.  An `EndMark` lets a `SegmentedLog` detect that its newest segment is missing.
 """
 
 from .end_mark import EndMark

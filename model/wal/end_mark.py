@@ -110,7 +110,9 @@ class EndMark:
                 raise
 
     def update(self, end: End) -> None:
-        """Record the end without syncing, if `every_sync` was set.  An error leaves an earlier end, which is still true."""
+        """Record the end without syncing, if `every_sync` was set.  Ignore write errors, because the earlier end is still a valid lower
+        bound.
+        """
         if self._every_sync and self._descriptor >= 0:
             self._updated = True
             with suppress(OSError):

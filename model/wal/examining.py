@@ -15,11 +15,13 @@ from .segment import FIRST_FRAME, Ending, Survey, survey
 __all__ = ["Findings", "examine", "read_log"]
 
 ATTEMPTS = 5
-"""How often `read_log` reads a log in which it finds different damage each time."""
+"""Maximum number of times that `read_log` reads a log whose damage differs from one read to the next."""
 
 
 class Findings(NamedTuple):
-    """The report on a log, the content of its last segment, the readable part of that, and whether the log can continue there."""
+    """The result of checking a log: its report, the last segment's bytes and readable part, and whether appends can continue in that
+    segment.
+    """
 
     report: Report
     data: bytes
@@ -73,7 +75,7 @@ def examine(
 
 
 def _survey_to_mark(segment: Segment, data: bytes, last: Survey, without_mark: list[Damage]) -> tuple[Survey, list[Damage]]:
-    """Judge a newest segment that ends before its mark.  If it was cut, more records may be lost than the mark knows of."""
+    """Check a newest segment that ends before its mark.  If the file was truncated, more records may be lost than the mark covers."""
     found = judge(segment, data, last)
     if found and found[-1].first == last.stop and without_mark and without_mark[-1].first is not None and without_mark[-1].last is None:
         cut = found[-1]

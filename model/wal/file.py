@@ -1,15 +1,13 @@
-"""A write-ahead log on a host's disk.
+"""A write-ahead log on a host's `Disk`.
 
-Its first file has the log's name, `raft.wal`.  When it is full the log goes on in `raft-0000000002.wal`, which says its epoch, and so on;
-each is a segment (`segment`) that grows.  When the beginning is not needed any longer a successor takes the name of the first, with what is
-left, and the others go.
+The first file has the log's name, such as `raft.wal`.  When it is full, the log continues in `raft-0000000002.wal`, and so on.  The number
+is the file's epoch.  Each file is a growing segment (see `segment`), and is durable before the next one is renamed into place.  To drop old
+records, the log writes the remaining ones to a new file, renames it over the first file, and removes the others.
 
-What stands in a file is durable before the next one has its name.
+Recovery rewrites the newest records and then calls fsync.  After a process kill they may be only in the page cache, and an earlier failed
+fsync may have marked their pages clean.  The caller will act on these records, so a later power loss must not lose them.
 
-Recovery writes the newest records once more and ends with an fsync: after a process kill they may be in the page cache only, and an fsync
-that failed before has left their pages marked as clean.  Whoever acts on them must not lose them in a later power loss.
-
-Earlier versions write frames of `framing`, one for each fsync.  Such a file gets its successor when it is opened.
+Earlier versions wrote the frames of `framing`, one per fsync.  Such a file is converted when it is opened.
 """
 
 from __future__ import annotations
@@ -31,13 +29,13 @@ __all__ = ["WalFile", "files_of", "replace_file"]
 ADVICE = "restore it from a copy, or remove this host's data and let it be replicated again under a new name"
 
 SEGMENT_SIZE = 1 << 26
-"""Bytes of a file, at most, unless one record has more."""
+"""Maximum size of a file in bytes.  A single larger record may exceed it."""
 
 
 async def replace_file(disk: Disk, path: str, data: bytes) -> None:
-    """Make `data` the content of a file, durable: whatever happens, the file is the old one or the new one, never a mixture.
+    """Replace the content of a file atomically and durably.
 
-    Cost: two writes, two fsyncs, a rename.  `path` + ".partial" may be left behind; the next call writes over it.
+    Cost: two writes, two fsyncs and a rename.  A crash may leave `path` + ".partial" behind, which the next call overwrites.
     """
     partial = await _draft(disk, path, data)
     await disk.rename(partial, path)
@@ -45,10 +43,10 @@ async def replace_file(disk: Disk, path: str, data: bytes) -> None:
 
 
 async def _draft(disk: Disk, path: str, data: bytes) -> str:
-    """Write what is to become the file, durable but for its name."""
+    """Write and sync a temporary file for `path`, and return its name."""
     partial = f"{path}.partial"
     await disk.write(partial, data)
-    await disk.truncate(partial, len(data))  # what an earlier call left may have been longer
+    await disk.truncate(partial, len(data))  # a leftover from an earlier call may be longer
     await disk.fsync(partial)
     return partial
 
@@ -58,7 +56,7 @@ def _folder(path: str) -> str:
 
 
 async def files_of(disk: Disk, path: str) -> dict[int, str]:
-    """The files that a log may have, in order: the first as number 0, if it is there, the others by their epochs."""
+    """Return the existing files of a log in order, keyed by epoch.  The first file has key 0."""
     folder, slash, name = path.rpartition("/")
     later = re.compile(re.escape(name.removesuffix(".wal")) + r"-(\d{10,})\.wal")
     found = {}
@@ -70,25 +68,29 @@ async def files_of(disk: Disk, path: str) -> dict[int, str]:
 
 
 class WalFile:
-    """One log: `recover` first, then `append` and `sync`, by one task at a time.  A file has `segment_size` bytes at most."""
+    """A write-ahead log on a host's disk.
+
+    Call `recover` first, then `append` and `sync`, from one task at a time.  A new file starts when the current one would exceed
+    `segment_size` bytes.
+    """
 
     def __init__(self, disk: Disk, path: str, segment_size: int | None = None) -> None:
         self._disk = disk
         self._path = path
         self._segment_size = SEGMENT_SIZE if segment_size is None else segment_size
         self._files = [path]
-        """All in order; the last is written to."""
+        """The log's files in order.  Appends go to the last one."""
         self._epoch = 0
         self._end = -1
         self._next = self._durable = 1
 
     async def recover(self) -> tuple[bytes, ...]:
-        """Its records, durable from now on; a torn tail is cut off, a log that is not there is created.
+        """Read all records, make them durable, and return them.  Cut off a torn tail, and create the log if it is missing.
 
-        Cost: reads everything; four disk operations more, five if it is torn, and those of `replace` if it is new or old.
+        Cost: reads everything, then four more disk operations, or five with a torn tail.  A new or old-format log also costs a `replace`.
 
         Raises:
-            DamageError: a record that was durable cannot be read, or a newer version has written it.
+            DamageError: A durable record is unreadable, or a newer version wrote the log.
         """
         self._files = [self._path]
         files = await files_of(self._disk, self._path)
@@ -106,13 +108,13 @@ class WalFile:
         forgotten = [files.pop(epoch) for epoch in list(files) if epoch <= header.epoch]
         records = tuple(await self._read(header, data, files))
         await self.sync()
-        for name in forgotten:  # a crash came when `replace` was about to remove them
+        for name in forgotten:  # left by a crash during `replace`
             await self._disk.remove(name)
         await self._disk.fsync_directory(_folder(self._path))
         return records
 
     async def _read(self, header: Header, data: bytes, later: dict[int, str]) -> list[bytes]:
-        """The records of the first file, which has this content, and of the later ones; a torn tail is cut off."""
+        """Return the records of the first file, whose bytes are `data`, and of the later files.  Cut off a torn tail."""
         records: list[bytes] = []
         segment = Segment(Path(self._path), header.epoch, header.first)
         while True:
@@ -144,24 +146,26 @@ class WalFile:
         return records
 
     def _named(self, epoch: int) -> str:
-        """The name of a file behind the first."""
+        """Return the name of the file with this epoch.  The first file is not named this way."""
         return f"{self._path.removesuffix('.wal')}-{epoch:010d}.wal"
 
     def _refusal(self, *damaged: Damage) -> DamageError:
         return DamageError(f"{damaged[0]}; {ADVICE}", damaged)
 
     def _earlier(self, data: bytes) -> tuple[bytes, ...]:
-        """The records of a file of version 1."""
+        """Return the records of a file in format version 1."""
         found = framing.scan(data)
         if found.ending is framing.Ending.CORRUPT:
             raise DamageError.of_file(f"{self._path} is corrupt at offset {found.offset}: {found.reason}; {ADVICE}", self._path, found)
         return found.records
 
     async def append(self, record: bytes) -> None:
-        """Write a record behind the others.  It is durable after `sync`.  Cost: one write; three fsyncs more if the file is full.
+        """Append a record.  It is durable after the next `sync`.
+
+        Cost: one write, plus three fsyncs if the file is full.
 
         Raises:
-            OSError: there is no room, and the log is as it was; or the disk has failed.
+            OSError: The disk is full, in which case the log is unchanged, or the disk has failed.
         """
         if self._end < 0:
             raise OSError(errno.EIO, "the log must be recovered first", self._path)
@@ -169,55 +173,57 @@ class WalFile:
         if self._end > FIRST_FRAME and self._end + len(frame) > self._segment_size:
             await self._go_on()
             frame = self._frames((record,))
-        # Written at its place rather than at the end of the file: the checksum holds for that place only.
+        # Write at an explicit offset, not at the end of the file, because the checksum is valid only at that offset.
         await self._disk.write(self._files[-1], frame, self._end)
         self._end += len(frame)
         self._next += 1
 
     async def _go_on(self) -> None:
-        """Begin another file."""
+        """Start the next file."""
         if self._durable != self._next:
             await self.sync()
         epoch = self._epoch + 1
         following = self._named(epoch)
         partial = await _draft(self._disk, following, Header(epoch, self._next, 0).encode())
-        self._end = -1  # the other file may be there from here on, and what is written to this one would not count
+        self._end = -1  # the new file may exist from here on, and recovery would ignore further writes to the old one
         await self._disk.rename(partial, following)
         await self._disk.fsync_directory(_folder(following))
         self._epoch, self._end = epoch, FIRST_FRAME
         self._files.append(following)
 
     async def sync(self) -> None:
-        """Make what was appended durable."""
+        """Make all appended records durable."""
         following = self._next
         await self._disk.fsync(self._files[-1])
         self._durable = following
 
     async def replace(self, records: Iterable[bytes]) -> None:
-        """Make these the log's only records, durable.  Cost: that of `replace_file`, and a removal for each further file.
+        """Replace all records of the log with `records`, atomically and durably.
+
+        Cost: that of `replace_file`, plus one removal for each later file.
 
         Raises:
-            OSError: there is no room, and the log is as it was; or the disk has failed.
+            OSError: The disk is full, in which case the log is unchanged, or the disk has failed.
         """
         kept = tuple(records)
         epoch, first = self._epoch + 1, self._next
         frames = encode_frames(kept, first, first, FIRST_FRAME, seed_of(epoch))[:-FRAME_SIZE]
         partial = await _draft(self._disk, self._path, Header(epoch, first, 0).encode() + frames)
-        self._end = -1  # nobody knows which it is until the name is durable
+        self._end = -1  # until the rename is durable, a crash may leave either file
         await self._disk.rename(partial, self._path)
         await self._disk.fsync_directory(_folder(self._path))
         self._epoch, self._end = epoch, FIRST_FRAME + len(frames)
         self._next = self._durable = first + len(kept)
         while len(self._files) > 1:
-            with suppress(OSError):  # else the next start removes it
+            with suppress(OSError):  # on failure, the next start removes it
                 await self._disk.remove(self._files[-1])
             self._files.pop()
 
     @property
     def files(self) -> tuple[str, ...]:
-        """The names of its files, in order."""
+        """The names of the log's files, in order."""
         return tuple(self._files)
 
     def _frames(self, records: Sequence[bytes]) -> bytes:
-        """The frames of the next records."""
+        """Encode `records` as the next frames of the log."""
         return encode_frames(records, self._next, self._durable, self._end, seed_of(self._epoch))[:-FRAME_SIZE]

@@ -1,29 +1,29 @@
-"""Framing of write-ahead-log records: how a log file says which of its bytes can be believed.
+"""Version 1 of the log format: checksummed frames of one record each.
 
-A frame is a header of 20 bytes and the record:
+A frame is a 20-byte header followed by the record::
 
     magic and version   4 bytes   b"KWL" and 1
     length              4 bytes   of the record, little endian
-    sequence            8 bytes   0 for the first record of the file, then one more each
-    checksum            4 bytes   CRC-32 of everything else in the frame, and of the frame's own offset in the file
+    sequence            8 bytes   counts the file's records from 0
+    checksum            4 bytes   CRC-32 of the rest of the frame and of the frame's offset in the file
     record              `length` bytes
 
-This is version 1.  Logs have version 2 (`segment`) and are converted to it when they are opened; Statehouse's archives have this one.
+Logs now use version 2 (see `segment`) and are converted when they are opened.  Statehouse's archives still use version 1.
 
-**Why the offset is in the checksum.**  A frame is valid only where it was written: bytes that were misdirected, left over from
-an earlier use of the file, or that are part of a record (a log of log records) do not pass for frames.
+**The checksum covers the offset**, so a frame is valid only where it was written.  Misdirected writes, leftovers from an earlier use of the
+file, and frames nested inside a record are therefore rejected.
 
-**Torn or corrupt.**  A power loss tears the last write: the frame at the end is bad and nothing valid follows.  That is normal
-and recovery drops it.  A bad frame with valid frames *after* it is something else: those records may have been acknowledged,
-so dropping them silently loses data (the ALICE and "Protocol-Aware Recovery" papers, OSDI 2014 and FAST 2018, found most
-systems doing so).  The scanner therefore looks on behind a bad frame before it calls it torn.  The rule is right only for a
-writer that never has more than one frame un-fsynced; else a power loss may keep the second and lose the first.
+**Torn or corrupt.**  A power loss can tear the last write, which leaves a bad frame with nothing valid after it.  That is normal, and
+recovery drops the frame.  A bad frame followed by valid frames is corruption.  The later records may have been acknowledged, so dropping
+them silently loses data.  The ALICE paper (OSDI 2014) and "Protocol-Aware Recovery" (FAST 2018) found that most systems do so.  The scanner
+therefore searches past a bad frame before it reports a torn tail.  This rule requires a writer with at most one unsynced frame.  Otherwise
+a power loss may keep the second frame and lose the first.
 
-What cannot be told apart: a last frame that rotted after its fsync looks torn.  Only a copy elsewhere (replication) helps.
+Limit: a last frame that is corrupted after its fsync looks torn.  Only replication protects against that.
 
-Prior art: LevelDB's log format, SQLite's WAL (salted, chained checksums), etcd's wal package.  CRC-32 is zlib's.
+Prior art: LevelDB's log format, SQLite's WAL (salted, chained checksums), etcd's wal package.  The CRC-32 is zlib's.
 
-Cost: `scan` is one pass over the bytes; behind a bad frame it visits occurrences of the magic only.
+Cost: `scan` makes one pass over the bytes.  After a bad frame it visits only occurrences of the magic.
 """
 
 from __future__ import annotations
@@ -49,11 +49,11 @@ _OFFSET = struct.Struct("<Q")
 
 
 class WalCorruptionError(Exception):
-    """A log whose damage is not a torn tail: the sentence says which file, at which offset, and what to do."""
+    """The log has damage other than a torn tail.  The message names the file and the offset, and suggests a remedy."""
 
 
 class Ending(StrEnum):
-    """How the valid part of a log ends."""
+    """The way in which the valid part of a log ends."""
 
     CLEAN = "clean"
     TORN = "torn"
@@ -61,11 +61,14 @@ class Ending(StrEnum):
 
 
 class Scan(msgspec.Struct, frozen=True):
-    """What a log holds.
+    """The result of scanning a log.
 
-    `records` are the valid records from the start on; `offset` (bytes) is where they end, the length of the log if `ending` is
-    clean, else the offset of the first frame that cannot be believed; `reason` says why in words.  `missing` is how many records cannot be
-    read there, if others follow.
+    Attributes:
+        records: The valid records before the first bad frame.
+        ending: Whether the log ends cleanly, is torn, or is corrupt.
+        offset: The byte offset of the first bad frame, or the length of a clean log.
+        reason: A description of the bad frame.
+        missing: The number of unreadable records at `offset`, if valid ones follow.
     """
 
     records: tuple[bytes, ...]
@@ -76,10 +79,10 @@ class Scan(msgspec.Struct, frozen=True):
 
 
 def encode(record: bytes, sequence: int, offset: int) -> bytes:
-    """The frame for the record with this sequence number (from 0), to be written at this offset (bytes) of the file.
+    """Return the frame for a record.  `sequence` counts from 0, and `offset` is the byte position where the frame will be written.
 
     Raises:
-        ValueError: the record is longer than 4 GiB, or a number is negative.
+        ValueError: The record is longer than 4 GiB, or a number is negative.
     """
     if len(record) > MAX_RECORD or sequence < 0 or offset < 0:
         raise ValueError(f"cannot frame {len(record)} bytes as record {sequence} at offset {offset}: out of range")
@@ -88,14 +91,14 @@ def encode(record: bytes, sequence: int, offset: int) -> bytes:
 
 
 def scan(data: bytes) -> Scan:
-    """The records of a log's content, and how it ends.  Total: every byte string has an answer.
+    """Parse the bytes of a log and return its valid records and how it ends.  No input raises an exception.
 
-    Cost: one pass; behind a bad frame, one visit to each occurrence of the magic.
+    Cost: one pass.  After a bad frame, one visit to each occurrence of the magic.
     """
     data = bytes(data)
     records: list[bytes] = []
     offset, size, unpack, pack = 0, len(data), _HEADER.unpack_from, _OFFSET.pack
-    while offset + HEADER_SIZE <= size:  # what `_frame_at` does, without a call for each of what may be a million records
+    while offset + HEADER_SIZE <= size:  # `_frame_at` inlined, because a log may have a million records
         magic, length, sequence, checksum = unpack(data, offset)
         start = offset + HEADER_SIZE
         end = start + length
@@ -114,7 +117,7 @@ def _checksum(head: bytes, record: bytes | memoryview, offset: int) -> int:
 
 
 def _frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
-    """The record of the frame at `offset` if it is valid and its sequence number lies in first .. last; else None."""
+    """Return the record at `offset`, or None unless its frame is valid and has a sequence number from `first` to `last`."""
     start = offset + HEADER_SIZE
     if start > len(data):
         return None
@@ -129,7 +132,7 @@ def _frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
 
 
 def _bad_frame(data: bytes, offset: int, records: list[bytes]) -> Scan:
-    """The scan that ends with the bad frame at `offset`: torn, unless something valid follows or a newer version wrote it."""
+    """Classify the bad frame at `offset`.  The log is corrupt if a valid frame follows or a newer version wrote it, and torn otherwise."""
     version = data[offset + len(MARK) : offset + len(MAGIC)]
     if not records and data.startswith(MARK) and version and version[0] > VERSION:
         reason = f"written in version {version[0]} of the format, but this reads version {VERSION}: use a newer Killpoint"

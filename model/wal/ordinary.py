@@ -1,4 +1,4 @@
-"""Files as `os` has them, for logs and their neighbours: read whole, replaced whole, and names made durable.
+"""File helpers built on `os`: read a whole file, replace one atomically, and sync directories.
 
 All functions block.
 """
@@ -54,7 +54,7 @@ def sync_data(descriptor: int) -> None:
 
 
 def sync_directory(path: Path) -> None:
-    """Make the names in a directory durable."""
+    """Call fsync on a directory, which makes its entries durable."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -71,7 +71,7 @@ def make_directory(path: Path) -> None:
     if path.is_dir():
         try:
             sync_directory(path.parent)
-        except OSError as error:  # a parent that cannot be read or written is not one in which this program has created anything
+        except OSError as error:  # this program cannot have created anything in an unreadable or read-only parent
             if not isinstance(error, PermissionError) and error.errno not in (errno.EROFS, errno.EINVAL):
                 raise
         return
@@ -81,10 +81,10 @@ def make_directory(path: Path) -> None:
 
 
 def read_file(path: Path) -> bytes:
-    """The whole content of a file; a short read is no end.
+    """Return the whole content of a file, continuing after short reads.
 
     Raises:
-        OSError: it cannot be read.
+        OSError: The file cannot be read.
     """
     descriptor = os.open(path, os.O_RDONLY)
     parts = []
@@ -99,12 +99,12 @@ def read_file(path: Path) -> bytes:
 
 
 def replace_ordinary(path: Path, data: bytes) -> None:
-    """Make `data` the content of a file, durable: whatever happens, the file is the old one or the new one, never a mixture.
+    """Replace the content of a file atomically and durably.
 
-    Cost: a write, two fsyncs, a rename.  `path` + ".partial" may be left behind by a crash; the next call writes over it.
+    Cost: a write, two fsyncs and a rename.  A crash may leave `path` + ".partial" behind, which the next call overwrites.
 
     Raises:
-        OSError: it cannot be written; the file is as it was, unless it was the last step that failed.
+        OSError: The file cannot be written.  It is unchanged, unless only the final directory sync failed.
     """
     partial = path.with_name(f"{path.name}.partial")
     descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -113,7 +113,7 @@ def replace_ordinary(path: Path, data: bytes) -> None:
         os.fsync(descriptor)
         partial.replace(path)
     except OSError:
-        with suppress(OSError):  # what stays is written over next time
+        with suppress(OSError):  # the next call overwrites a leftover
             partial.unlink()
         raise
     finally:
@@ -122,48 +122,51 @@ def replace_ordinary(path: Path, data: bytes) -> None:
 
 
 def write_at(descriptor: int, data: bytes, offset: int) -> None:
-    """Write all of `data`; the operating system may take several calls for it."""
+    """Write all of `data` at `offset`, continuing after short writes."""
     done = os.pwrite(descriptor, data, offset) if data else 0
     while done < len(data):
         done += os.pwrite(descriptor, memoryview(data)[done:], offset + done)
 
 
 class Directory:
-    """The files of a directory, by name.  It is made when a file is; and what is written to stays open until it is released."""
+    """The files of one directory, addressed by name.
+
+    The directory is created with its first file.  A file that was written stays open until `release`.
+    """
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._open: dict[str, int] = {}
 
     def names(self) -> Sequence[str]:
-        """All names; none if there is no directory."""
-        return os.listdir(self._path) if self._path.is_dir() else ()  # noqa: PTH208  # a path for each takes long
+        """Return the file names, or an empty sequence if the directory does not exist."""
+        return os.listdir(self._path) if self._path.is_dir() else ()  # noqa: PTH208  # building a Path for each name is slow
 
     def size(self, name: str) -> int:
-        """Bytes of a file."""
+        """Return the size of a file in bytes."""
         return (self._path / name).stat().st_size
 
     def read(self, name: str) -> bytes:
-        """The whole content."""
+        """Return the whole content of a file."""
         return read_file(self._path / name)
 
     def make(self, name: str, data: bytes) -> None:
-        """Write a new file, in place of one that has the name."""
+        """Create a file that holds `data`, overwriting any file of that name."""
         if not self._open and not self.names():
             make_directory(self._path)
         self._open[name] = os.open(self._path / name, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
         write_at(self._open[name], data, 0)
 
     def write(self, name: str, data: bytes, offset: int) -> None:
-        """Write over what is there."""
+        """Write `data` at `offset` in an existing file."""
         write_at(self._descriptor(name), data, offset)
 
     def sync(self, name: str) -> None:
-        """Make the content durable."""
+        """Make the content of a file durable."""
         sync_data(self._descriptor(name))
 
     def rename(self, name: str, new: str) -> None:
-        """Give a file another name."""
+        """Rename a file."""
         (self._path / name).rename(self._path / new)
         if name in self._open:
             self._open[new] = self._open.pop(name)
@@ -174,13 +177,13 @@ class Directory:
         (self._path / name).unlink()
 
     def sync_names(self) -> None:
-        """Make the names durable."""
+        """Make the directory's entries durable."""
         sync_directory(self._path)
 
     def release(self, name: str) -> None:
-        """Close a file: nothing will be written to it for some time."""
+        """Close a file if it is open.  A later write reopens it."""
         if name in self._open:
-            with suppress(OSError):  # what the disk says here concerns nothing that was promised
+            with suppress(OSError):  # an error on close cannot affect data that was already synced
                 os.close(self._open.pop(name))
 
     def _descriptor(self, name: str) -> int:

@@ -1,4 +1,4 @@
-"""Planted bugs of a log, for the systems that are built on one."""
+"""Logs with planted bugs, shared by the systems that use `SegmentedLog`."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ __all__ = ["EndsEarly", "IgnoresMark", "Patient", "Unsettled"]
 
 
 class Patient(SegmentedLog):
-    """Leaves an fsync that fails to the next one."""
+    """A buggy log that ignores a failed fsync and relies on the next one."""
 
     def sync(self) -> None:
-        """What the disk says the first time is not believed."""
+        """Sync, and treat the records as durable even if fsync fails."""
         with suppress(OSError):
             self._files.sync(self._segments[-1].path.name)
         self._durable = self._next
 
 
 class EndsEarly(SegmentedLog):
-    """A log ends where it cannot be read."""
+    """A buggy log that treats its first unreadable record as its end."""
 
     def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
-        """Whatever follows is the remains of a torn write."""
+        """Report everything after the first unreadable record as a torn write."""
         found = super().survey(data, segment, until)
         if sum(stretch.stop - stretch.first for stretch in found.stretches) == found.next - segment.first:
             return found
@@ -36,7 +36,7 @@ class EndsEarly(SegmentedLog):
 
 
 class IgnoresMark(SegmentedLog):
-    """Writes its end mark, and does not compare the log with it."""
+    """A buggy log that writes its end mark but never checks itself against the mark."""
 
     def read_mark(self) -> End | None:
         """Return an end that every log reaches."""
@@ -44,7 +44,7 @@ class IgnoresMark(SegmentedLog):
 
 
 class Unsettled(SegmentedLog):
-    """Leaves the new names of spare segments to whoever syncs the directory next."""
+    """A buggy log that does not sync the directory after it renames segments to spares."""
 
     def settle_spares(self) -> None:
-        """The next segment will do that."""
+        """Skip the directory sync.  The start of the next segment syncs the directory anyway."""

@@ -1,6 +1,6 @@
-"""The segments of a log as a reader sees them: nothing here changes a file.
+"""Find, read and check the segments of a log.
 
-So a log can be read while another process writes to it.
+Nothing here changes a file, so a log can be read while another process writes to it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ _SEGMENT = re.compile(r"(\d{10,20})-(\d{20})\.kwl")
 
 
 class Segment(msgspec.Struct):
-    """A segment: its file, its epoch, its first record, and the first of the next segment, None for the last.
+    """One segment file of a log.
 
-    `size` (bytes) and `stretches`, what can be read, are known when it was looked at.
+    `first` is the number of its first record.  `until` is the first record of the next segment, or None for the last segment.  `size`
+    (bytes) and `stretches` (the readable parts) are set once the file has been read.
     """
 
     path: Path
@@ -37,19 +38,19 @@ class Segment(msgspec.Struct):
 
     @classmethod
     def named(cls, directory: Path, epoch: int, first: int) -> Segment:
-        """The segment with the name that says so."""
+        """Return the segment with this epoch and first record, under its standard file name in `directory`."""
         return cls(directory / f"{epoch:010d}-{first:020d}.kwl", epoch, first)
 
     @property
     def seed(self) -> int:
-        """Where its checksums begin."""
+        """The initial value of the segment's checksums."""
         return seed_of(self.epoch)
 
     def records(self, data: bytes, start: int) -> Generator[tuple[int, bytes], None, None]:
-        """What can be read of its content, from this number on.
+        """Yield (number, record) for each readable record in `data`, from number `start` on.
 
         Raises:
-            DamageError: something cannot be read any longer.
+            DamageError: A record that was readable earlier is now unreadable.
         """
         for stretch in self.stretches:
             stop = yield from read_stretch(data, stretch, self.seed, start)
@@ -58,16 +59,16 @@ class Segment(msgspec.Struct):
 
 
 def find_segments(directory: Path) -> list[Segment]:
-    """The segments of the log in a directory, in order; none if there is no such directory.
+    """Return the segments of the log in `directory`, in order.  A missing directory has none.
 
     Raises:
-        OSError: it cannot be read.
+        OSError: The directory cannot be read.
     """
     return segments_among(directory, Directory(directory).names())
 
 
 def segments_among(directory: Path, names: Iterable[str]) -> list[Segment]:
-    """The segments that have these names, in order, as far as names tell."""
+    """Return the segments among these file names, in order, without reading any file."""
     found = sorted((int(match[1]), int(match[2]), match[0]) for match in map(_SEGMENT.fullmatch, names) if match)
     segments = [Segment(directory / name, epoch, first) for epoch, first, name in found]
     for segment, follower in pairwise(segments):
@@ -76,11 +77,11 @@ def segments_among(directory: Path, names: Iterable[str]) -> list[Segment]:
 
 
 def read_records(directory: Path, first: int = 0) -> Iterator[tuple[int, bytes]]:
-    """The records of a log from this number on, with their numbers, as far as they can be read.
+    """Yield (number, record) for each readable record of a log, from number `first` on.
 
     Raises:
-        FileNotFoundError: whoever writes the log has truncated it meanwhile.
-        OSError: it cannot be read.
+        FileNotFoundError: The writer removed a segment during the read.
+        OSError: The log cannot be read.
     """
     for segment in find_segments(directory):
         if segment.until is None or segment.until > first:
@@ -90,10 +91,10 @@ def read_records(directory: Path, first: int = 0) -> Iterator[tuple[int, bytes]]
 
 
 def judge(segment: Segment, data: bytes, found: Survey) -> list[Damage]:
-    """What is wrong with a segment in which this was found.  Torn writes are no damage.
+    """Return the damage in a segment, given its bytes and their survey.  A torn write is not damage.
 
     Raises:
-        DamageError: a newer version has written it.
+        DamageError: A newer version wrote the segment.
     """
     header = Header.decode(data)
     if header is not None and header.version > VERSION:
@@ -125,7 +126,7 @@ def judge(segment: Segment, data: bytes, found: Survey) -> list[Damage]:
 
 
 def scan(data: bytes) -> framing.Scan:
-    """The records of a log in one file, and how it ends: of what `WalFile` writes, and of what earlier versions wrote."""
+    """Parse a single log file and return its records and how it ends.  Accept the output of `WalFile` and format version 1."""
     header = Header.decode(data)
     if header is None or header.version != VERSION:
         return framing.scan(data)

@@ -1,4 +1,4 @@
-"""What is wrong with a log, as data and as sentences."""
+"""Reports and errors that describe the damage in a log."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ __all__ = ["Damage", "DamageError", "Report"]
 
 
 class Damage(msgspec.Struct, frozen=True):
-    """A place of a log that cannot be read: `offset` is in bytes.
+    """An unreadable part of a log, at byte `offset` of `file`.
 
-    Records `first` to `last` are lost.  `first` is None if none is, `last` is None if nobody can tell how many followed.
+    Records `first` to `last` are lost.  `first` is None if no record is lost.  `last` is None if the number of lost records is unknown.
     """
 
     file: str
@@ -34,7 +34,7 @@ class Damage(msgspec.Struct, frozen=True):
 
 
 class DamageError(WalCorruptionError):
-    """A log that is refused.  `damaged` says what is wrong with it, place by place."""
+    """The log is damaged and was not opened.  `damaged` lists each damaged part."""
 
     def __init__(self, message: str, damaged: tuple[Damage, ...] = ()) -> None:
         super().__init__(message)
@@ -42,21 +42,25 @@ class DamageError(WalCorruptionError):
 
     @classmethod
     def of_file(cls, message: str, file: str, found: Scan) -> Self:
-        """The refusal of a log in one file, in which this was found."""
+        """Build the error for a single-file log from its scan result."""
         first = len(found.records)
         lost = (first, first + found.missing - 1) if found.missing else (None, None)
         return cls(message, (Damage(file, found.offset, found.reason, *lost),))
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What was found when a log was opened.
+    """The state in which a log was found when it was opened.
 
-    `records` can be read, `first` is the number of the oldest that the log may have, and `size` is in bytes.  `closed` is true if whoever
-    wrote it last had closed it, or if it is new.  `torn` is a write that a crash interrupted: nobody was told that its records are durable,
-    and they are dropped.  `damaged` are places where records that were durable are missing, or may be.
-
-    `next` is the number with which the log continues.  `marked` is true if an end mark was read.  Without one, the loss of the newest
-    segment goes unnoticed.
+    Attributes:
+        segments: The number of segments.
+        records: The number of readable records.
+        size: The total size in bytes.
+        first: The number of the oldest record that the log may have.
+        closed: Whether the log is new or was closed cleanly.
+        torn: A write that a crash interrupted.  Its records were never reported as durable, and are dropped.
+        damaged: The parts in which durable records are or may be missing.
+        next: The number of the next record.
+        marked: Whether an end mark was read.  Without one, the loss of the newest segment goes unnoticed.
     """
 
     segments: int = 0

@@ -1,4 +1,4 @@
-"""A fault for the scenarios of systems that are built on a log: a file disappears."""
+"""A fault that deletes a file, for the scenarios of systems that use a log."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ __all__ = ["MissingFile", "missing_files"]
 
 
 class MissingFile(Scar, frozen=True):
-    """A file is deleted for good (a file system check, an incomplete copy, a clean-up script); `place` or `file` chooses which.
+    """A file is deleted permanently, as by a file system check, an incomplete copy or a clean-up script.
 
-    A program must notice if it needs the file.  `duration` means nothing.
+    `place` or `file` selects the file.  A program that needs the file must notice the loss.  `duration` has no effect.
     """
 
     for_real: ClassVar[bool] = False
@@ -35,7 +35,7 @@ class MissingFile(Scar, frozen=True):
 
 
 def missing_files() -> FaultMix:
-    """Return the mix in which single files disappear."""
+    """Return a fault mix that deletes single files."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return MissingFile(target=target_of(random, cast), place=random.randrange(2**32))

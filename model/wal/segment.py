@@ -1,33 +1,34 @@
-"""One segment of a segmented log: format, writing and reading, as pure functions of bytes.
+"""The format of one log segment, with pure functions that encode and parse it.
 
-A segment is a file of fixed length, or one that grows, in little endian:
+A segment is a file that has a fixed length or grows.  Numbers are little endian::
 
-    header              32 bytes  b"KWL" and 2; CRC-32 of the rest; epoch, first sequence number, length (8 bytes each; 0 if it grows)
-    frames              28 bytes and the records, each:
-        magic           4 bytes   b"KWL" and 2
-        checksum        4 bytes   CRC-32 of the rest of the frame, begun with the segment's epoch and the frame's offset
-        length          4 bytes   of all that follows these 28 bytes
-        records         4 bytes   how many there are
-        pending         4 bytes   how many records before this frame were not yet durable when it was written
-        sequence        8 bytes   of the first record; one more than that of the last record before
-        lengths         4 bytes   for each record; then the records
-    end                 28 zeros, or a closing mark: a frame of its own magic, without a record
+    header        32 bytes  b"KWL" and 2, CRC-32 of the rest, then 8 bytes each: epoch, first sequence number, length (0 if it grows)
+    frames        each has 28 bytes of fields, followed by its records:
+        magic      4 bytes  b"KWL" and 2
+        checksum   4 bytes  CRC-32 of the rest of the frame, seeded with the segment's epoch and the frame's offset
+        length     4 bytes  size of everything after these 28 bytes
+        records    4 bytes  number of records
+        pending    4 bytes  number of earlier records that were not yet durable when the frame was written
+        sequence   8 bytes  number of the first record, consecutive with the previous frame
+        lengths    4 bytes  for each record, followed by the records
+    end           28 zeros, or a closing mark: an empty frame with its own magic
 
-Records that are written together share frames of a few KiB, since a checksum for each small one would take most of the time.  A disk
-loses whole blocks, so hardly more is lost with a frame than would be anyway.
+Records that are written together share frames of a few KiB, because a checksum for each small record would dominate the run time.  A disk
+loses whole blocks, so a bad frame loses little extra.
 
-**Epoch.**  Each segment of a log has another epoch, which its name tells, too.  A file that is used again still holds frames of its former
-use; their checksums are wrong for the new epoch, always, since a CRC that begins with another value ends with another value.
+**Epoch.**  Each segment of a log has its own epoch, which also appears in its file name.  A reused file still holds frames from its earlier
+use.  Their checksums always fail under the new epoch, because CRCs of the same bytes with different initial values always differ.
 
-**Torn or damaged.**  With group commit a power loss may keep the second of two frames and lose the first, so a valid frame behind a bad one
-does not prove damage.  `pending` does: the newest frame that can be read says up to where everything was durable when it was written.
-What is unreadable below that is damage, and what is unreadable above it is a write that never ended.  Before a segment gets a successor
-everything in it is durable.  What cannot be told apart: records of the last group commit that rot before anything else is written, the
-closing mark included.
+**Torn or damaged.**  With group commit, a power loss may keep the second of two frames and lose the first.  A valid frame after a bad one
+therefore does not prove damage.  The `pending` field decides: the newest readable frame shows which records were durable when it was
+written.  An unreadable record among those is damage.  A later unreadable record is a torn write.  A segment is fully durable before the
+next one starts.
 
-Version 1 (`framing`) has one frame for each fsync, and no epoch.
+Limit: corruption of the last group commit looks like a torn write until another frame or the closing mark is written.
 
-Prior art: LevelDB's log, and RocksDB's recycled one; SQLite's WAL, whose salts are this epoch.
+Version 1 (see `framing`) has one frame per fsync and no epoch.
+
+Prior art: LevelDB's log, RocksDB's recycled log, and SQLite's WAL, whose salts correspond to the epoch.
 """
 
 from __future__ import annotations
@@ -64,9 +65,9 @@ FIRST_FRAME = 32
 FRAME_SIZE = 28
 
 SHARED = 4096
-"""Bytes of the records that share a frame, at most."""
+"""Maximum total size in bytes of records that share a frame."""
 MANY = 64
-"""Records that share a frame, at most."""
+"""Maximum number of records in a frame."""
 
 _HEADER = struct.Struct("<4sIQQQ")
 _FRAME = struct.Struct("<4sIIIIQ")
@@ -76,7 +77,7 @@ _END = bytes(FRAME_SIZE)
 
 
 class Header(NamedTuple):
-    """What a segment says of itself.  `size` is the length of its file in bytes, 0 if it grows."""
+    """The header of a segment.  `size` is the length of the file in bytes, or 0 if the file grows."""
 
     epoch: int
     first: int
@@ -84,13 +85,13 @@ class Header(NamedTuple):
     version: int = VERSION
 
     def encode(self) -> bytes:
-        """The first bytes of the file."""
+        """Return the header as bytes."""
         rest = _HEADER.pack(b"", 0, self.epoch, self.first, self.size)[8:]
         return MARK + bytes([self.version]) + crc32(rest, self.version).to_bytes(4, "little") + rest
 
     @classmethod
     def decode(cls, data: bytes) -> Header | None:
-        """The header at the beginning of a file; None if it cannot be believed.  Later versions begin alike."""
+        """Parse the header at the start of `data`, or return None if it is invalid.  Later format versions keep this layout."""
         if len(data) < FIRST_FRAME or not data.startswith(MARK):
             return None
         _, checksum, epoch, first, size = _HEADER.unpack_from(data)
@@ -99,18 +100,18 @@ class Header(NamedTuple):
 
 
 class Ending(StrEnum):
-    """What stands behind the last record."""
+    """The kind of bytes that follow the last record."""
 
     CLOSED = "closed"
     """The closing mark."""
     OPEN = "open"
-    """Zeros, as behind each write."""
+    """Zeros, which every write appends."""
     TORN = "torn"
-    """Anything else."""
+    """Any other bytes."""
 
 
 class Stretch(NamedTuple):
-    """Valid frames that follow each other: `offset` to `end` in the file, records `first` to `stop` - 1."""
+    """A run of consecutive valid frames.  It covers bytes `offset` to `end` and records `first` to `stop` - 1."""
 
     offset: int
     end: int
@@ -119,11 +120,15 @@ class Stretch(NamedTuple):
 
 
 class Survey(NamedTuple):
-    """What can be read of a segment.
+    """The readable parts of a segment.
 
-    `end` and `stop` are the offset and the number behind the last record that can be read, and `next` is the number with which the log goes
-    on: it is greater if records that were durable are missing there.  `ghosts` are valid frames of records that were never durable, behind
-    one that is lost.
+    Attributes:
+        stretches: The runs of valid frames that belong to the log.
+        end: The byte offset after the last readable record.
+        stop: The number after that of the last readable record.
+        next: The number with which the log continues.  It exceeds `stop` if durable records are missing at the end.
+        ending: The kind of bytes at `end`.
+        ghosts: Valid frames that follow a lost record and were never durable.
     """
 
     stretches: tuple[Stretch, ...]
@@ -135,19 +140,20 @@ class Survey(NamedTuple):
 
 
 def seed_of(epoch: int) -> int:
-    """Where the checksums of an epoch begin.  Two epochs that are less than 2**32 apart never have the same."""
+    """Return the initial checksum value for an epoch.  Epochs that are less than 2**32 apart get different values."""
     return crc32(epoch.to_bytes(8, "little"))
 
 
 def frames_size(records: Sequence[bytes]) -> int:
-    """Bytes that frames with these records take at most, without the end behind them."""
+    """Return an upper bound on the size in bytes of the frames for `records`, without the trailing zeros."""
     return sum(map(len, records)) + (FRAME_SIZE + 4) * len(records)
 
 
 def encode_frames(records: Sequence[bytes], sequence: int, durable: int, offset: int, seed: int) -> bytes:
-    """The frames of these records and the zeros behind them.
+    """Encode `records` as frames, followed by the zeros that mark the end.
 
-    The first record has this sequence number, and its frame this offset; everything below `durable` is durable.
+    The first record gets the number `sequence`, and its frame must be written at `offset`.  All records below number `durable` must be
+    durable.
     """
     parts: list[bytes] = []
     place = 0
@@ -166,15 +172,16 @@ def encode_frames(records: Sequence[bytes], sequence: int, durable: int, offset:
 
 
 def closing_mark(sequence: int, offset: int, seed: int) -> bytes:
-    """What stands behind the last frame when all records below `sequence` are durable, and the log was closed."""
+    """Return the mark that follows the last frame of a cleanly closed log.  It states that all records below `sequence` are durable."""
     summed = _SUMMED.pack(0, 0, 0, sequence)
     return _START.pack(CLOSED, crc32(summed, seed ^ offset)) + summed
 
 
 def read_stretch(data: bytes, stretch: Stretch, seed: int, start: int = 0) -> Generator[tuple[int, bytes], None, int]:
-    """The records of a stretch from this number on, with their numbers.
+    """Yield (number, record) for the records of a stretch, from number `start` on.
 
-    Returns the number behind the last; it is less than `stretch.stop` if the records are not there any longer.
+    The generator returns the number after the last valid record.  That is less than `stretch.stop` if the data has changed since the
+    survey.
     """
     offset, last, sequence, stop = stretch
     if last > len(data):
@@ -196,7 +203,7 @@ def read_stretch(data: bytes, stretch: Stretch, seed: int, start: int = 0) -> Ge
 
 
 def newest(data: bytes, stretch: Stretch) -> int:
-    """The offset of what may not have been durable when the last frame of a stretch was written: that frame, and perhaps some before it."""
+    """Return the offset of the first frame that may not have been durable when the last frame of the stretch was written."""
     found = offset = stretch.offset
     while offset < stretch.end:
         _, _, length, _, pending, _ = _FRAME.unpack_from(data, offset)
@@ -212,11 +219,11 @@ def _lengths(many: int) -> struct.Struct:
 
 
 def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Survey:
-    """Find what can be read in a segment that begins with record `first`.  Total: every byte string has an answer.
+    """Find the readable parts of a segment that starts with record `first`.  No input raises an exception.
 
-    `until` is where the next segment begins: what this one has from there on never became part of the log.
+    `until` is the first record of the next segment.  Records from that number on never became part of the log, and are ignored.
 
-    Cost: one pass; behind a bad frame, one visit to each occurrence of the magic.
+    Cost: one pass.  After a bad frame, one visit to each occurrence of the magic.
     """
     found: list[Stretch] = []
     durable = first if until is None else until
@@ -247,10 +254,10 @@ def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Surv
 
 
 def _follow(data: bytes, offset: int, sequence: int, seed: int, until: int | None) -> tuple[Stretch, int]:
-    """The valid frames from here on, and below which number everything was durable when the last of them was written."""
+    """Return the run of valid frames at `offset`, and the number below which records were durable when its last frame was written."""
     at, number, durable = offset, sequence, sequence
     last, view, unpack = len(data) - FRAME_SIZE, memoryview(data), _FRAME.unpack_from
-    while number != until and at <= last:  # what `_frame_at` does, without a call for each of what may be a million frames
+    while number != until and at <= last:  # `_frame_at` inlined, because a log may have a million frames
         magic, checksum, length, many, pending, first = unpack(data, at)
         end = at + FRAME_SIZE + length
         if magic != MAGIC or first != number or end > len(data) or 4 * many > length or crc32(view[at + 8 : end], seed ^ at) != checksum:
@@ -260,9 +267,9 @@ def _follow(data: bytes, offset: int, sequence: int, seed: int, until: int | Non
 
 
 def _frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, last: int) -> tuple[int, int, int, int] | None:
-    """The frame at `offset`, if it is valid and its number lies in first .. last.
+    """Parse the frame at `offset`.  Return None unless it is valid and its number is from `first` to `last`.
 
-    Returns the offset behind it, its first number, that behind its last record, and below which everything was durable.
+    The result is (end offset, first number, number after the last record, number below which all records were durable).
     """
     if offset + FRAME_SIZE > len(data):
         return None
@@ -276,7 +283,10 @@ def _frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, las
 
 
 def _next_frame(data: bytes, magic: bytes, after: int, first: int, seed: int, until: int | None) -> tuple[int, int, int, int] | None:
-    """The offset of the first valid frame behind an offset that has this number or a greater one, and what `_frame_at` says of it."""
+    """Find the first valid frame after offset `after` whose number is at least `first`.
+
+    Return None if there is none.  Otherwise return the result of `_frame_at`, with the start offset in place of the end offset.
+    """
     last = first + len(data) if until is None else until - 1
     at = data.find(magic, after + 1)
     while at != -1:

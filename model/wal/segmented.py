@@ -1,24 +1,24 @@
-"""A write-ahead log in segments, for programs that use ordinary files.
+"""A segmented write-ahead log for programs that use ordinary files.
 
-==================================  ==================================================================================================
-`EPOCH-FIRST.kwl`                   a segment (`segment`), by its epoch and its first record
-`EPOCH.spare`                       one whose records were truncated, to be used again: its blocks are there already
-`new.partial`                       one that a crash kept from getting its name
-==================================  ==================================================================================================
+The directory holds:
 
-Only the last segment is written to.  It gets a successor when it is full and durable.  So whatever a crash leaves, the successor says where
-its predecessor ends.  The last segment has no successor, so only an `EndMark` can show that it is missing.
+- `EPOCH-FIRST.kwl`: a segment (see `segment`), named after its epoch and its first record.
+- `EPOCH.spare`: a truncated segment, kept for reuse because its blocks are already allocated.
+- `new.partial`: a new segment that was not yet renamed into place.
 
-That is also how recovery drops records that were never durable, where some of them can be read and others cannot: it begins a new segment
-in their place.  It never changes what it found damaged, so it may be killed at any point and run again.
+Appends go to the last segment.  The next segment starts only when the last one is full and durable.  After any crash, each segment
+therefore shows where its predecessor ends.  Only an `EndMark` can show that the last segment is missing.
 
-After an error of the disk nothing can be said of what was written since the last `sync`, and asking the kernel again proves nothing.  So
-the log refuses everything until it is opened anew, which writes those records again, or until `roll_back` has dropped them, which begins a
-new segment in their place.  A disk that is full is no such error.
+Recovery also starts a new segment to drop records that were never durable, if some of them are readable and others are not.  It never
+modifies damaged data, so it can be killed at any point and run again.
 
-Each rule is a small method: planted bugs override one.
+After a disk error, the state of everything written since the last `sync` is unknown, and another fsync proves nothing.  The log then
+rejects all writes until it is reopened or rolled back.  Reopening rewrites those records.  `roll_back` drops them by starting a new
+segment.  A lack of space for a new segment does not count as such an error.
 
-All methods block, and are called by one thread at a time; that no second process opens the same log is its user's business.
+Each rule is a small method, so that a planted bug can override it.
+
+All methods block, and must be called from one thread at a time.  The caller must keep other processes from opening the same log.
 """
 
 from __future__ import annotations
@@ -40,19 +40,19 @@ from .segment import FIRST_FRAME, FRAME_SIZE, Ending, Header, Stretch, Survey, c
 __all__ = ["Progress", "SegmentedLog"]
 
 Progress = Callable[[int, int], None]
-"""Is told how many bytes were read, and how many there are."""
+"""A progress callback that receives the bytes read and the total bytes."""
 
 LARGEST = 2**31
-"""Bytes of a segment, and of the records that are appended at once."""
+"""Maximum size in bytes of a segment, and of the records in one append."""
 
 SPARES = 4
-"""Segments that are kept to be used again."""
+"""Maximum number of segments that are kept for reuse."""
 
 _PAGE = 4096
 
 
 class SegmentedLog:
-    """Records with sequence numbers, from 1 on.  Make one with `open`."""
+    """A log of records that are numbered from 1.  Create one with `open`."""
 
     def __init__(self, directory: Path, segment_size: int) -> None:
         self.directory = directory
@@ -81,19 +81,22 @@ class SegmentedLog:
         accept: Callable[[Self], None] | None = None,
         mark: EndMark | None = None,
     ) -> Self:
-        """Read the log in a directory, which is made if it is not there, and make durable what was read.
+        """Open or create the log in `directory`, and make its records durable.
 
-        What is damaged is left out and reported, in `report`.  With `strict` it is refused instead, and nothing is changed.  `accept` may
-        refuse it for reasons of its own: it is called when the log can be read, and nothing is changed if it raises.
+        Cost: reads everything once, and holds one segment in memory at a time.  A segment exceeds `segment_size` only if one append did.
 
-        With a `mark`, a log that ends before the mark is damaged.  The log keeps the mark up to date, and closes it.
-
-        Cost: reads everything once.  Memory is that of the largest segment, which is `segment_size` (bytes), or what was appended at once.
+        Args:
+            directory: The directory of the log.
+            segment_size: The size of a segment in bytes.
+            strict: Reject a damaged log and leave it unchanged.  By default, damage is skipped and listed in `report`.
+            progress: Called with the bytes read and the total bytes.
+            accept: Called with the log after reading it and before any change.  It may raise to reject the log.
+            mark: An end mark.  A log that ends before its mark is damaged.  The log updates and closes the mark.
 
         Raises:
-            DamageError: it is damaged, and `strict`; or a newer version has written it.
-            OSError: it cannot be read or written.
-            ValueError: no segment can have that size.
+            DamageError: The log is damaged and `strict` is set, or a newer version wrote it.
+            OSError: The log cannot be read or written.
+            ValueError: `segment_size` is out of range.
         """
         if not _PAGE // 8 <= segment_size <= LARGEST:
             raise ValueError(f"a segment has {_PAGE // 8} to {LARGEST} bytes, not {segment_size}")
@@ -126,7 +129,7 @@ class SegmentedLog:
         if self._segments:
             self._go_on(findings.data, findings.last, findings.in_place)
             return
-        while self._spares:  # epochs may begin anew, and theirs must not come back
+        while self._spares:  # epochs may start over, which would make the spares' old frames valid again
             self._files.remove(self._spares.pop())
         self._begin(self._next)
 
@@ -135,7 +138,7 @@ class SegmentedLog:
         return None if self._mark is None else self._mark.read()
 
     def _look(self, end: End | None, progress: Progress | None) -> Findings:
-        """Read all segments."""
+        """Read and check all segments."""
         total = sum(self._files.size(segment.path.name) for segment in self._segments)
         done = 0
 
@@ -150,23 +153,23 @@ class SegmentedLog:
         return examine(self.directory, self._segments, end, read, self.survey)
 
     def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
-        """What can be read of a segment."""
+        """Return the readable parts of a segment."""
         return survey(data, segment.first, segment.seed, until)
 
     def _go_on(self, data: bytes, found: Survey, in_place: bool) -> None:
-        """Make durable what was read of the last segment, and go on in it, or behind it if more than its end is unreadable."""
+        """Make the last segment's readable records durable, and resume appending.  Start a new segment unless `in_place` is set."""
         segment = self._segments[-1]
         name = segment.path.name
         self._open, self._end = True, found.end
         if found.ending is not Ending.CLOSED or not in_place:
-            # After a process kill the last records may be in the page cache only, and an fsync that failed in an earlier start has left its
-            # pages marked as clean: so they are written again.
+            # Rewrite the records before syncing.  After a process kill they may be only in the page cache, and a failed fsync during an
+            # earlier start may have marked their pages clean.
             for stretch in found.stretches:
                 self._files.write(name, data[stretch.offset : stretch.end], stretch.offset)
             if in_place:
                 self._files.write(name, bytes(FRAME_SIZE), self._end)
             self._files.sync(name)
-        self._files.sync_names()  # before a spare gets another content
+        self._files.sync_names()  # must precede any reuse of a spare
         if in_place:
             self._marked = found.ending is Ending.CLOSED
             segment.stretches = segment.stretches or (Stretch(self._end, self._end, self._next, self._next),)
@@ -188,18 +191,18 @@ class SegmentedLog:
 
     @property
     def failed(self) -> bool:
-        """True after an error of the disk: everything is refused until `roll_back`."""
+        """True after a disk error.  Writes are rejected until `roll_back`."""
         return bool(self._failure)
 
     def append(self, records: Sequence[bytes]) -> int:
-        """Write records behind the others; they are durable after `sync`.  Returns the number of the last.
+        """Append records and return the number of the last one.  They are durable after `sync`.
 
-        Cost: one write; a segment that is full costs three fsyncs, and a fourth for a mark.
+        Cost: one write.  A full segment adds three fsyncs, and a fourth if the log has a mark.
 
         Raises:
-            OSError: if there is no room for another segment, none of them is in the log, and it goes on.  After any other error it must be
-                opened again.
-            ValueError: they have more than 2 GiB together.
+            OSError: If there is no space for a new segment, nothing was appended and the log stays usable.  After any other error, reopen
+                the log or call `roll_back`.
+            ValueError: The records exceed 2 GiB in total.
         """
         self._check()
         if not records:
@@ -214,7 +217,7 @@ class SegmentedLog:
         frames = encode_frames(records, self._next, self._durable, self._end, segment.seed)
         try:
             self._files.write(segment.path.name, frames, self._end)
-        except BaseException as error:  # an interrupt, too, leaves nobody knows what
+        except BaseException as error:  # an interrupt also leaves the file in an unknown state
             self._fail(error)
             raise
         self._end += len(frames) - FRAME_SIZE
@@ -225,10 +228,10 @@ class SegmentedLog:
         return self._next - 1
 
     def sync(self) -> None:
-        """Make everything durable that was appended, with one fsync; none if there is nothing.
+        """Make all appended records durable with one fsync.  Do nothing if they already are.
 
         Raises:
-            OSError: whether it is shows when the log is opened again.
+            OSError: The fsync failed.  Reopen the log to learn which records survived.
         """
         self._check()
         if self._durable == self._next:
@@ -253,25 +256,25 @@ class SegmentedLog:
             self._mark.save_if_room(End(newest.epoch, newest.first, durable))
 
     def roll_back(self) -> None:
-        """Drop what was appended since the last `sync` that succeeded, and go on, also after an error of the disk.
+        """Drop the records appended since the last successful `sync`, and make the log usable again after a disk error.
 
-        Cost: two fsyncs more than for a segment that is full.
+        Cost: two more fsyncs than an append to a full segment.
 
         Raises:
-            OSError: the records may be there when the log is opened again.  This can be tried again.
+            OSError: The rollback failed, so the records may reappear when the log is reopened.  The call can be retried.
         """
         last = self._segments[-1]
         last.stretches = tuple(item._replace(stop=min(item.stop, self._durable)) for item in last.stretches if item.first <= self._durable)
         self._failure = ""
         try:
-            self._files.sync_names()  # what is spare may be part of the log after a power loss, if that has failed before
+            self._files.sync_names()  # if an earlier directory sync failed, a power loss could turn a spare back into a segment
             self._begin(self._durable)
         except OSError as error:
             self._fail(error)
             raise
 
     def _begin(self, first: int, room: int = 0) -> None:
-        """Go on in a new segment, which begins with this record and has room for so many bytes.  What is before it is durable."""
+        """Start a new segment at record `first`, with space for at least `room` bytes of frames.  Earlier records must be durable."""
         epoch = max(self._segments[-1].epoch if self._segments else 0, self._marked_epoch) + 1
         size, needed = self._segment_size, FIRST_FRAME + room + FRAME_SIZE
         if size < needed:
@@ -283,7 +286,7 @@ class SegmentedLog:
             self._files.rename(prepared, segment.path.name)
             self._files.sync_names()
             self._save_mark(segment, first)
-        except OSError as error:  # the name may be there, and what is written to the segment before it would not count
+        except OSError as error:  # the new segment may exist, and recovery would ignore further writes to the previous one
             self._files.release(prepared)
             self._files.release(segment.path.name)
             self._fail(error)
@@ -298,7 +301,7 @@ class SegmentedLog:
         self._segments.append(segment)
 
     def _prepared(self, header: Header) -> str:
-        """The name of a file with this header and no records, durable but for that name: a spare one, or a new one full of zeros."""
+        """Prepare a synced file with this header and no records, and return its temporary name.  Reuse a spare if possible."""
         start = header.encode() + bytes(FRAME_SIZE)
         name, files = "new.partial", self._files
         try:
@@ -324,12 +327,13 @@ class SegmentedLog:
         return False
 
     def truncate_before(self, sequence: int) -> None:
-        """Remove what is older than this record, as far as whole segments are.  A snapshot that has it all must be durable.
+        """Drop the segments that hold only records below `sequence`.  A snapshot that covers those records must be durable first.
 
-        If the log ends before that record it goes on with it: so numbers stay right where the log was lost and the snapshot was not.
+        If the log ends before `sequence`, it continues at `sequence`.  That keeps the numbering right when the log was lost and the
+        snapshot was not.
 
         Raises:
-            OSError: the log may begin earlier.
+            OSError: Some old segments may remain.
         """
         self._check()
         if sequence > self._next:
@@ -338,7 +342,7 @@ class SegmentedLog:
         old = 0
         while old + 1 < len(self._segments) and self._segments[old + 1].first <= sequence:
             old += 1
-        for segment in self._segments[:old]:  # the oldest first, each durable before the next: a power loss leaves no hole
+        for segment in self._segments[:old]:  # oldest first, with a sync after each, so that a power loss leaves no gap
             if len(self._spares) < SPARES and segment.size == self._segment_size:
                 self._files.rename(segment.path.name, f"{segment.epoch:010d}.spare")
                 self._spares.append(f"{segment.epoch:010d}.spare")
@@ -352,14 +356,16 @@ class SegmentedLog:
                 raise
 
     def settle_spares(self) -> None:
-        """Make durable which segments are spare now: else they may be part of the log after a power loss, and have another content."""
+        """Make the renaming of spares durable.  Otherwise a power loss could return a reused spare to the log with the wrong content."""
         self._files.sync_names()
 
     def close(self) -> None:
-        """Make everything durable, and say in the log that this was its end: if that is damaged later, it looks like no torn write.
+        """Sync the log, write the closing mark, and close the files.
+
+        The mark lets recovery distinguish later damage to the last records from a torn write.
 
         Raises:
-            OSError: it may not be durable.  The log is closed nevertheless.
+            OSError: Some records may not be durable.  The log is closed anyway.
         """
         try:
             if self._open and not self._marked:
@@ -400,15 +406,15 @@ class SegmentedLog:
     # ---- reading
 
     def records(self, first: int | None = None) -> Iterator[tuple[int, bytes]]:
-        """All records from this number on, with their numbers; those that are not yet durable, too.  What is damaged is left out.
+        """Yield (number, record) from number `first` on, including unsynced records and skipping damaged ones.
 
-        What is truncated meanwhile is left out, too, and what is appended meanwhile may be.
+        Records that are truncated during the iteration are skipped.  Records that are appended during it may be skipped.
 
-        Cost: reads one segment after the other, each once.
+        Cost: reads each segment once, one at a time.
 
         Raises:
-            DamageError: a record cannot be read any longer.
-            OSError: a segment cannot be read.
+            DamageError: A record that was readable earlier is now unreadable.
+            OSError: A segment cannot be read.
         """
         start = first or 0
         for segment in list(self._segments):
