@@ -8,8 +8,8 @@
         index.add_postings([Posting(document=1, start=0, length=10, vector=[1, 0, 0])])
         index.search([1, 0.1, 0], k=1)
 
-Read `index` first: it says what stands in the directory, and in which order it is written.  `recovery` is for damaged ones.
-It needs numpy, the extra `shardex`.
+Read `index` first, which describes the files and the order in which they are written.  `recovery` handles damaged indexes.  The package
+needs numpy, from the extra `shardex`.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ _LATER = {
     "Verification": "verification",
     "Verifier": "verification",
 }
-"""Names by the module that has them.  These need numpy; without it the scenario can be listed, and the command says what is missing."""
+"""The module of each lazily imported name.  These need numpy.  Listing the scenario and reporting a missing numpy must work without it."""
 
 
 def __getattr__(name: str) -> object:

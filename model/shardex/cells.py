@@ -1,8 +1,8 @@
-"""Cells: small clusters within each shard, which say where a search should look.
+"""Cells: small clusters within each shard, which narrow down a search.
 
-The postings of a shard are stored cell by cell.  A search compares its vector with the centers of all cells of all shards, and reads the
-nearest ones, wherever they are.  For the same number of vectors it finds more than by reading whole shards, since neighbours at the border
-of a shard are often in another one.  This is the inverted file of Jégou et al. (2011), without compression.
+A shard stores its postings cell by cell.  A search compares the query with the centers of all cells in all shards, and reads the nearest
+cells.  That gives better recall than reading whole shards with as many vectors, because neighbours near a shard's border are often in
+another shard.  This is the inverted file of Jégou et al. (2011), without compression.
 """
 
 from __future__ import annotations
@@ -23,19 +23,21 @@ if TYPE_CHECKING:
 __all__ = ["CELL", "CellTable", "Cells", "into_cells"]
 
 CELL = 100
-"""Postings of a cell on average: comparing with the centers then costs a hundredth of comparing with all."""
+"""Average number of postings in a cell.  Scoring the centers then costs a hundredth of scoring all postings."""
 
 STEPS = 4
-"""Steps of the clustering; more change little."""
+"""Iterations of the clustering.  More make little difference."""
 
 _AT_ONCE = 10_000
-"""Vectors that are compared with all centers in one product, whose size would otherwise be quadratic in the shard's."""
+"""Vectors to score against all centers in one product.  Without batches, memory would be quadratic in the shard size."""
 
 
 def into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Vectors]:
-    """Cluster some vectors: their order by cell, where each cell begins in it (and the last ends), and the centers, of length 1.
+    """Cluster vectors into cells.
 
-    Cost: `STEPS` times a product of the vectors with a hundredth of themselves.
+    Return the permutation that sorts them by cell, the start of each cell followed by the total count, and the centers as unit vectors.
+
+    Cost: `STEPS` matrix products of all vectors with a hundredth as many centers.
     """
     count = len(vectors)
     centers = vectors[np.linspace(0, count - 1, max(round(count / CELL), 1)).astype(np.intp)]
@@ -50,7 +52,7 @@ def into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Ve
 
 
 class Cells(NamedTuple):
-    """The cells of some shards in columns: center, number of the shard, number and first posting there, and how many postings."""
+    """A table with one row per cell: center, shard index, cell index and first posting within that shard, and posting count."""
 
     centers: Vectors
     owners: NDArray[np.int64]
@@ -60,19 +62,19 @@ class Cells(NamedTuple):
 
 
 class CellTable:
-    """The cells and the filters of some shards.  They are read when somebody first asks for them."""
+    """The cells and Bloom filters of a set of shards, loaded on first use."""
 
     def __init__(self, shards: Sequence[Shard]) -> None:
         self._shards = shards
 
     @cached_property
     def filters(self) -> Filters:
-        """Which documents each of the shards may hold."""
+        """The Bloom filters of all shards."""
         return Filters([shard.filter for shard in self._shards])
 
     @cached_property
     def columns(self) -> Cells:
-        """All of them."""
+        """The cells of all shards as one table."""
         starts = [shard.starts.astype(np.int64) for shard in self._shards]
         counts = [len(start) - 1 for start in starts]
         return Cells(

@@ -1,4 +1,4 @@
-"""What a transaction does to a view: some postings go, others come.  Nothing is written, and the old view stays as it is."""
+"""Apply a transaction to a view in memory.  The result is a new view, and the old one is unchanged."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ __all__ = ["Changes"]
 
 
 class Changes:
-    """Applies transactions to the views of one index, one after the other.
+    """Applies transactions, in order, to the views of one index.
 
-    Postings that wait in the log stand in columns with room for more.  A view sees the part that was filled when it was made, so what comes
-    later is written behind it, and nothing is copied for each transaction.
+    Pending postings are stored in columns with spare capacity.  A view sees only the rows that were filled when it was created.  Later
+    postings are appended after those rows, so a transaction need not copy the columns.
 
-    Each rule is a small method: planted bugs override one.
+    Each rule is a small method, so that a planted bug can override it.
     """
 
     def __init__(self, size: int) -> None:
         self._room = Rows.none(size)
 
     def apply(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
-        """The view after a transaction that removes documents, then adds postings.
+        """Return the view after removing the documents `removed` and then adding the postings `added`.
 
-        Cost: a look at the filter of each shard, and at the documents of those that may have one of them.
+        Cost: checks each shard's Bloom filter, and reads the document ids of the shards that match.
 
         Raises:
-            DamageError, StorageError: such a shard cannot be read.
+            DamageError, StorageError: A matching shard cannot be read.
         """
         view = self.mark_gone(view, removed, added)
         if not len(added):
@@ -56,7 +56,7 @@ class Changes:
         return self._room.take(slice(end))
 
     def _parts(self, view: View, removed: NDArray[np.uint64], added: Rows) -> tuple[Part, ...]:
-        """The shards after a transaction.  Few of them may have one of its documents."""
+        """Return the view's shards with the transaction's removals marked.  Only shards whose filter matches are read."""
         likely = view.cells.filters.may_hold(np.concatenate([removed, added.documents]))
         parts = list(view.parts)
         for at in np.flatnonzero(likely.any(axis=1)).tolist():
@@ -65,7 +65,7 @@ class Changes:
         return tuple(parts)
 
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
-        """A shard after a transaction: without removed documents, and without postings that are replaced."""
+        """Return `part` with the postings of removed documents, and those that `added` replaces, marked as removed."""
         marks = _marked(part.shard, removed, added)
         return part if marks is None else part._replace(removed=_joined(part.removed, marks))
 
@@ -75,12 +75,12 @@ def _joined(marks: Mask | None, more: Mask | None) -> Mask | None:
 
 
 def _marked(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mask | None:
-    """Which of some postings a transaction removes or replaces; None for none."""
+    """Return a mask of the rows that a transaction removes or replaces, or None if there are none."""
     marks = np.zeros(len(rows), np.bool_)
     if len(rows) and len(removed):
         marks |= np.isin(_whole(rows.documents), _whole(removed))
     if len(rows) and len(added):
-        halves, wanted = rows.documents[:, 1], added.documents[:, 1]  # few are the same, and cheaper than to compare all of each
+        halves, wanted = rows.documents[:, 1], added.documents[:, 1]  # compare the low halves first, which is cheap and rarely matches
         same = np.flatnonzero(halves == wanted[0] if len(wanted) == 1 else np.isin(halves, wanted))
         if len(same):
             keys = Rows(rows.documents[same], rows.spans[same], np.empty((0, 0), np.float32), np.empty(0, object)).keys()
@@ -89,5 +89,5 @@ def _marked(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mas
 
 
 def _whole(documents: NDArray[np.uint64]) -> NDArray[np.void]:
-    """Each id as one value of 16 bytes."""
+    """Return each document id as one 16-byte value."""
     return np.ascontiguousarray(documents.astype(">u8")).view("S16").reshape(-1)

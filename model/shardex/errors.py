@@ -1,4 +1,4 @@
-"""What can go wrong with an index.  Each message is a sentence: what was wrong, where, what to do."""
+"""The exceptions of Shardex."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ __all__ = ["BusyError", "DamageError", "DirectoryError", "InputError", "ShardexE
 
 
 class ShardexError(Exception):
-    """Base of all errors of an index."""
+    """The base class of all Shardex errors."""
 
 
 class InputError(ShardexError, ValueError):
-    """A vector, a posting or an argument that cannot be used."""
+    """A vector, a posting or an argument is invalid."""
 
 
 class DirectoryError(ShardexError):
-    """A directory that holds no index, or none that can be opened here."""
+    """The directory holds no index, or the index cannot be opened."""
 
 
 class BusyError(DirectoryError):
@@ -22,12 +22,12 @@ class BusyError(DirectoryError):
 
 
 class DamageError(ShardexError):
-    """A file of the index is damaged: postings may be missing."""
+    """A file of the index is damaged, so postings may be missing."""
 
 
 class StorageError(ShardexError):
-    """The disk refused a write."""
+    """The disk failed a read or a write."""
 
 
 class UnknownOutcomeError(StorageError):
-    """The disk failed, and nobody knows whether the last change was made.  That shows when the index is opened again."""
+    """The disk failed, and the last change may or may not have been applied.  Reopen the index to find out."""

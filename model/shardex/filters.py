@@ -1,6 +1,6 @@
-"""A Bloom filter of documents: which shards may hold one, so that a removal need not look into all.
+"""Bloom filters of document ids, which let a removal skip the shards that cannot hold a document.
 
-It never misses a document that is there.  Double hashing (Kirsch and Mitzenmacher, 2006) makes all positions from two hashes.
+A filter has no false negatives.  Double hashing (Kirsch and Mitzenmacher, 2006) derives all bit positions from two hashes.
 """
 
 from __future__ import annotations
@@ -13,27 +13,27 @@ from numpy.typing import NDArray
 __all__ = ["Filters", "may_hold", "new_filter"]
 
 HASHES = 7
-"""Positions of each document: the best number for 10 bits per document."""
+"""Bit positions per document.  Seven is optimal for 10 bits per document."""
 
 AT_ONCE = 256
-"""How many documents are looked up in one go: with more the intermediate results do not fit into a processor's cache."""
+"""Documents to look up in one batch.  With more, the intermediate results do not fit into the CPU cache."""
 
 
 def _mixed(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
-    """The finalizer of SplitMix64: ids are often successive numbers."""
+    """Apply the SplitMix64 finalizer, which spreads out consecutive ids."""
     numbers = (numbers ^ (numbers >> np.uint64(30))) * np.uint64(0xBF58476D1CE4E5B9)
     numbers = (numbers ^ (numbers >> np.uint64(27))) * np.uint64(0x94D049BB133111EB)
     return numbers ^ (numbers >> np.uint64(31))
 
 
 def _hashes(documents: NDArray[np.uint64]) -> tuple[NDArray[np.uint64], NDArray[np.uint64]]:
-    """Where each document's positions begin, and how far apart they are."""
+    """Return the first bit position and the stride for each document."""
     first = _mixed(documents[:, 1] + _mixed(documents[:, 0]))
     return first, _mixed(first + np.uint64(0x9E3779B97F4A7C15)) | np.uint64(1)
 
 
 def new_filter(documents: NDArray[np.uint64], bits_each: int) -> NDArray[np.uint8]:
-    """The filter of some documents."""
+    """Build a Bloom filter for `documents`, with `bits_each` bits per document."""
     size = max(len(documents) * bits_each, 64)
     marks = np.zeros(-(-size // 8) * 8, np.uint8)
     first, step = _hashes(documents)
@@ -43,7 +43,7 @@ def new_filter(documents: NDArray[np.uint64], bits_each: int) -> NDArray[np.uint
 
 
 class Filters:
-    """The filters of several shards, which are asked all at once."""
+    """The Bloom filters of several shards, queried together."""
 
     def __init__(self, filters: Sequence[NDArray[np.uint8]]) -> None:
         sizes = np.array([len(one) for one in filters], np.uint64)
@@ -52,7 +52,7 @@ class Filters:
         self._starts = (np.cumsum(sizes) - sizes)[:, None, None].astype(np.uint64)
 
     def may_hold(self, documents: NDArray[np.uint64]) -> NDArray[np.bool_]:
-        """For each shard, a row that says of each document whether it may be there; False is certain."""
+        """Return a boolean matrix with a row per shard and a column per document.  False means that the document is not in the shard."""
         first, step = _hashes(documents)
         positions = first + np.arange(HASHES, dtype=np.uint64)[:, None] * step
         found = np.empty((len(self._bits), len(documents)), np.bool_)
@@ -65,6 +65,6 @@ class Filters:
 
 
 def may_hold(filter_: NDArray[np.uint8], documents: NDArray[np.uint64]) -> NDArray[np.bool_]:
-    """For each document whether it may be among those of one filter."""
+    """Return, for each document, whether the filter may contain it."""
     found: NDArray[np.bool_] = Filters([filter_]).may_hold(documents)[0]
     return found

@@ -1,4 +1,4 @@
-"""From a view to files: its postings move to shards, and a manifest names them."""
+"""Write a view's postings to shard files, and build the manifest that lists them."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ __all__ = ["Flush"]
 
 
 class Flush:
-    """One flush.  Files of earlier ones are not touched, so whatever becomes of it the index is whole.
+    """One flush.  It never modifies existing files, so the index stays intact if the flush fails.
 
-    Each rule is a small method: planted bugs override one.
+    Each rule is a small method, so that a planted bug can override it.
     """
 
     def __init__(self, directory: Path, config: Config, generation: int, progress: Progress | None = None) -> None:
@@ -33,13 +33,13 @@ class Flush:
         """Postings to place besides those of the view."""
 
     def run(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
-        """Write the shards that change.  Returns the manifest that is to be written, and the view that it speaks of.
+        """Write the shards that change.  Return the new manifest, which the caller must write, and the matching view.
 
-        `number` is the view's last transaction, `sequence` the first record of the log that may have a later one.  Shards with few postings
-        left are dissolved, and those with many removed ones written anew.
+        `number` is the view's last transaction.  `sequence` is the first log record that may hold a later one.  Nearly empty shards are
+        dissolved, and shards with many removed postings are rewritten.
 
         Raises:
-            OSError, DamageError: a shard cannot be written, or read.
+            OSError, DamageError: A shard cannot be written or read.
         """
         size = self._config.vector_size
         loose = [view.fresh(), *self.extra]
@@ -81,14 +81,14 @@ class Flush:
         return manifest, View.of(parts, table)
 
     def rest(self, part: Part) -> Rows:
-        """What is left of a shard that is dissolved, to be placed anew."""
+        """Return the remaining postings of a dissolved shard, which must be placed again."""
         return part.rows()
 
     def write_shard(self, path: Path, rows: Rows) -> None:
-        """Write a shard, durable before the manifest names it."""
+        """Write a shard durably.  This must precede writing the manifest that lists it."""
         write_shard(path, rows, self._config.filter_bits)
 
     def entry(self, part: Part, center: Vectors) -> Entry:
-        """What the manifest says of a shard."""
+        """Return the manifest entry for a shard."""
         removed = b"" if part.removed is None else np.packbits(part.removed).tobytes()
         return Entry(part.shard.path.name, len(part.shard), removed, center.astype("<f4").tobytes())

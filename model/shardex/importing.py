@@ -1,13 +1,11 @@
-"""Vectors out of files, as people save them.
+"""Read vectors and postings from common file formats.
 
-==================  ====================================================================================================================
-`.npy`              a table of numbers, one vector in each row
-`.npz`              such a table, and perhaps a column of ids for its rows
-everything else     JSON Lines: an object in each line with a vector and an id; a line may be a bare vector, the file one JSON array.
-                    Compressed with gzip or Zstandard, too
-==================  ====================================================================================================================
+- `.npy`: a table with one vector per row.
+- `.npz`: such a table, and optionally a column of ids.
+- Any other name: JSON Lines, with one object per line that has a vector and an id.  A line may be a bare vector, and the file may be one
+  JSON array.  It may be compressed with gzip or Zstandard.
 
-What is missing is not guessed: rows without ids are numbered only where the caller says from which number on.
+Missing ids are never guessed.  Rows without ids are numbered only if the caller gives the first number.
 """
 
 from __future__ import annotations
@@ -32,24 +30,25 @@ VECTOR = ("vector", "embedding", "embeddings", "values", "dense_vector", "vec", 
 ID = ("id", "document", "document_id", "doc_id", "docid", "_id", "uuid", "key")
 START = ("start", "offset", "begin")
 PORTION = 4096
-"""Lines that are checked at once, at most."""
+"""Maximum number of lines to validate in one batch."""
 
 _UUID = re.compile(r"\{?([0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12})\}?")
 
 Told = Callable[[int, int], None]
-"""Gets how much of a file was read, and how much there is."""
+"""A progress callback that receives the amount read and the total."""
 
 
 def document_id(name: object) -> int:
-    """The id of what a caller calls a document: whole numbers and UUIDs are one, of other names it is a hash of 128 bits.
+    """Convert a document name to a 128-bit id.  Integers and UUIDs are used directly, and other strings are hashed.
 
     Raises:
-        InputError: it is no name.
+        InputError: The name is neither an integer in range nor a non-empty string.
     """
     if isinstance(name, int) and not isinstance(name, bool):
         as_documents([name])
         return name
-    if isinstance(name, float) and name.is_integer() and 0 <= name < 2**53:  # a column of numbers with a gap becomes one of floats
+    # an integer column with missing values is often saved as floats
+    if isinstance(name, float) and name.is_integer() and 0 <= name < 2**53:
         return int(name)
     if not isinstance(name, str) or not name.strip():
         raise InputError(f"{json.dumps(name, default=repr)} is no id of a document: give a whole number or a name")
@@ -61,13 +60,13 @@ def document_id(name: object) -> int:
 
 
 def read_postings(path: Path, size: int | None, *, first: int | None = None, told: Told | None = None) -> Rows:
-    """The postings in a file, with vectors of `size` numbers; for None as many as the first has.
+    """Read the postings in a file.  Vectors must have `size` elements, or as many as the first one if `size` is None.
 
-    Rows without ids are documents `first`, `first` + 1, ...; for None they are refused.
+    Rows without ids get the ids `first`, `first` + 1, and so on.  They are rejected if `first` is None.
 
     Raises:
-        InputError: something in it cannot be used: says where.
-        OSError: it cannot be read.
+        InputError: The content is invalid.  The message gives the location.
+        OSError: The file cannot be read.
     """
     rows = Rows.collect(stream_postings(path, size, first=first, told=told))
     try:
@@ -88,7 +87,7 @@ def stream_postings(path: Path, size: int | None, *, first: int | None = None, t
 
 
 def read_vectors(path: Path, size: int) -> np.ndarray:
-    """The vectors in a file, without ids."""
+    """Read the vectors in a file, ignoring any ids."""
     stream = _stream_table if _is_numpy(path) else _stream_json
     return Rows.collect(stream(path, size, 0, None, only_vectors=True), size).vectors
 
@@ -159,14 +158,14 @@ def _check_postings(path: Path, placed: Sequence[tuple[str, Posting]], size: int
 
 
 def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
-    """A posting out of one value."""
+    """Convert one JSON value to a posting.  `number` is the id to use if the value has none."""
     if isinstance(value, list):
         value = {"vector": value}
     if not isinstance(value, dict):
         raise InputError(f"this is neither an object nor a vector: {json.dumps(value)[:60]}")
     fields = {str(key).strip().lower(): item for key, item in value.items()}
     vector = _field(fields, VECTOR)
-    if isinstance(vector, str):  # a table was saved with the vectors as text
+    if isinstance(vector, str):  # the vector was saved as a string
         vector = _numbers(vector)
     if not isinstance(vector, list):
         what = "has no vector" if vector is None else f"has {json.dumps(vector)[:40]} for a vector"
@@ -174,7 +173,7 @@ def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
     if not vector:
         raise InputError("its vector is empty")
     if not set(map(type, vector)) <= {float, int}:
-        vector = [_number(item) for item in vector]  # a table was saved with all columns as text
+        vector = [_number(item) for item in vector]  # the elements were saved as strings
         for at, item in enumerate(vector):
             if type(item) not in (float, int):
                 raise InputError(f"number {at} of its vector is {json.dumps(item)[:40]}: it must be a number")
@@ -189,12 +188,12 @@ def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
 
 
 def _field(fields: Mapping[str, Any], names: Sequence[str]) -> Any:
-    """The value of the first of these fields that there is; None for none."""
+    """Return the value of the first of `names` that is present and not null, or None."""
     return next((fields[name] for name in names if fields.get(name) is not None), None)
 
 
 def _whole(fields: Mapping[str, Any], names: Sequence[str]) -> int | None:
-    """A whole number in one of these fields."""
+    """Return the integer in the first of `names` that is present, or None."""
     value = _field(fields, names)
     if isinstance(value, str) and value.strip().isascii() and value.strip().isdigit() and len(value) < 40:
         return int(value)
@@ -206,7 +205,7 @@ def _whole(fields: Mapping[str, Any], names: Sequence[str]) -> int | None:
 
 
 def _number(value: Any) -> Any:
-    """A number that was saved as text; anything else as it is."""
+    """Parse a numeric string as a float.  Return any other value unchanged."""
     try:
         return float(value) if isinstance(value, str) else value
     except ValueError:
@@ -214,7 +213,7 @@ def _number(value: Any) -> Any:
 
 
 def _numbers(text: str) -> list[Any] | None:
-    """A vector that was saved as text: as JSON, or as numpy prints it."""
+    """Parse a vector that was saved as a string, in JSON or numpy notation.  Return None if it is invalid."""
     inner = text.strip().removeprefix("[").removesuffix("]").replace(",", " ").split()
     try:
         return [float(word) for word in inner]

@@ -1,21 +1,19 @@
-"""The index: a directory with shards, a manifest and a log.
+"""The index, which is a directory with immutable shards, a manifest, and a log of newer transactions.
 
-==========================  ==========================================================================================================
-`manifest`, `.copy`         which shards there are, and up to which transaction they hold everything
-`shards/G-N.shard`          postings, written by the G-th flush; never changed
-`log/`                      transactions that are not in shards yet
-`log.end`                   how far the log has reached; see `wal/end_mark.py`
-`damaged/`                  copies of files that a recovery has given up
-`lock`                      who writes; see `lock.py`
-==========================  ==========================================================================================================
+- `manifest`, `manifest.copy`: the list of shards, and the last transaction that they include.
+- `shards/G-N.shard`: postings written by flush number G.  A shard is replaced, but never modified.
+- `log/`: transactions that are not yet in shards.
+- `log.end`: how far the log has reached.  See `wal/end_mark.py`.
+- `damaged/`: copies of the damaged files that a recovery dropped.
+- `lock`: the writer's lock.  See `lock.py`.
 
-**Writing.**  A transaction is durable in the log before it is answered.  When enough postings wait there, `flush` moves them to the nearest
-shards: new files first, then the manifest that names them, and only then are old files and the log cut.  A crash between any two of these
-leaves an index that is whole: the manifest says which transactions its shards have, and only later ones are taken from the log.
+**Writing.**  By default, a transaction is durable in the log before the call returns.  When enough postings are pending, `flush` moves them
+to the nearest shards.  It writes the new shards, then the manifest, and only then removes old shards and truncates the log.  A crash
+between any two steps leaves a consistent index, because recovery replays exactly the transactions after the manifest's last one.
 
-**Reading** never waits.  Any number of threads may search while one writes.  A process that only reads opens the index without the lock.
+**Reading** never waits for the writer.  Any number of threads may search while one writes.  A read-only process takes no lock.
 
-All calls block.  Each rule is a small method: planted bugs override one.
+All calls block.  Each rule is a small method, so that a planted bug can override it.
 """
 
 from __future__ import annotations
@@ -55,9 +53,18 @@ __all__ = ["Shardex", "Stats", "explained"]
 
 
 class Stats(msgspec.Struct, frozen=True):
-    """An index in numbers.
+    """Statistics of an index.
 
-    `pending` postings are in the log only; `removed` ones still take room in shards.  `memory` is bytes that were read, `disk` of files.
+    Attributes:
+        shards: The number of shards.
+        postings: The number of live postings.
+        pending: The number of postings that are only in the log.
+        removed: The number of removed postings that still take space in shards.
+        documents: The number of distinct documents.
+        transactions: The number of the last transaction.
+        memory: Bytes of index data loaded into memory.
+        disk: Total size of the files in bytes.
+        lost: A description of each loss that a recovery has reported.
     """
 
     shards: int
@@ -72,7 +79,10 @@ class Stats(msgspec.Struct, frozen=True):
 
 
 class Shardex:
-    """A vector index.  `create` and `open` make one; `close` it, or use it in a `with` block."""
+    """A crash-safe vector index in a directory.
+
+    Get one from `create` or `open`.  Call `close` when done, or use the index in a `with` block.
+    """
 
     log_type = SegmentedLog
     replay_type = Replay
@@ -93,7 +103,7 @@ class Shardex:
         self._progress: Progress | None = None
 
     def _begin(self, replay: Replay) -> Self:
-        """Go on from what a replay has found."""
+        """Adopt the state that a replay produced, and return the index."""
         self.replayed, self.skipped = replay.replayed, replay.skipped
         self.given_up = tuple(replay.given_up)
         self._number, self._lost, self._view = replay.number, tuple(replay.lost), replay.view
@@ -103,10 +113,15 @@ class Shardex:
 
     @classmethod
     def create(cls, directory: Path | str, config: Config | None = None, *, progress: Progress | None = None) -> Self:
-        """Make an empty index in a directory that has none, and open it.  `progress` is told of long flushes, too.
+        """Create an empty index and open it for writing.
+
+        Args:
+            directory: The directory of the index.  It is created if necessary.
+            config: The settings, which cannot be changed later.  The default is `Config()`.
+            progress: Called with (phase, done, total) during opening and later flushes.
 
         Raises:
-            DirectoryError: there is one, or the directory cannot be used.
+            DirectoryError: The directory already holds an index, or cannot be used.
         """
         directory = Path(directory)
         try:
@@ -129,25 +144,30 @@ class Shardex:
 
     @classmethod
     def open(cls, directory: Path | str, *, read_only: bool = False, progress: Progress | None = None) -> Self:
-        """Open an index, and take in what is in its log only.  After a crash nothing else is needed, unless a file is damaged.
+        """Open an index and replay its log.  After a crash this is all that is needed, unless a file is damaged.
 
-        With `read_only` nothing is locked or written, and another process may write meanwhile; see `refresh`.
+        Args:
+            directory: The directory of the index.
+            read_only: Take no lock and write nothing.  Another process may write meanwhile, and `refresh` loads its changes.
+            progress: Called with (phase, done, total) during opening and later flushes.  Unused if `read_only` is set.
 
         Raises:
-            DirectoryError: there is none, it is of a newer version, or another process writes to it (`BusyError`).
-            DamageError: a file is damaged; `CrashRecovery` saves the rest.
+            DirectoryError: There is no index, or a newer version wrote it.
+            BusyError: Another process has the index open for writing.
+            DamageError: A file is damaged.  `CrashRecovery` can save the rest.
         """
         return cls._watching(Path(directory)) if read_only else cls.recovered(Path(directory), strict=True, progress=progress)
 
     @classmethod
     def recovered(cls, directory: Path, *, strict: bool, progress: Progress | None = None, work: str = "writing to") -> Self:
-        """Open an index for writing.  Unless `strict`, all files are read, and what is damaged is given up, and told of in `lost`.
+        """Open an index for writing.  This is the shared implementation of `open` and `CrashRecovery.recover`.
 
-        A copy of each damaged file is kept in the folder `damaged`.
+        Unless `strict` is set, read all files, drop the damaged data, and list it in `lost`.  Copies of the damaged files go to the folder
+        `damaged`.  `work` is the activity to record in the lock file.
         """
         lock = log = None
         try:
-            read_manifest(directory)  # before a file is made in a directory that is no index
+            read_manifest(directory)  # fail before creating a lock file in a directory that is not an index
             lock = Lock(directory, work)
             manifest, wrong = read_manifest(directory)
             if wrong:
@@ -181,7 +201,7 @@ class Shardex:
         return index
 
     def _accept_log(self, replay: Replay, log: SegmentedLog) -> None:
-        """Check a log before opening changes it.  A lost end is saved in the manifest first, because a new segment will cover it."""
+        """Check a log before opening changes it.  Record a lost end in the manifest first, because a new segment will hide the loss."""
         if any(not lost.last for lost in replay.check(log.report)) and tuple(replay.lost) != self.manifest.lost:
             self._generation += 1
             self.manifest = msgspec.structs.replace(self.manifest, generation=self._generation, lost=tuple(replay.lost))
@@ -189,7 +209,7 @@ class Shardex:
 
     @classmethod
     def _watching(cls, directory: Path) -> Self:
-        """The index for reading only.  It is read again if a flush came between its manifest and its log."""
+        """Open the index read-only.  Retry if a flush happens between reading the manifest and reading the log."""
         manifest, _ = read_manifest(directory)
         while True:
             failure: DamageError | OSError | None = None
@@ -218,7 +238,7 @@ class Shardex:
 
     @property
     def view(self) -> View:
-        """The index as it is now; it does not change when the index does."""
+        """An immutable snapshot of the index's current state."""
         return self._view
 
     @property
@@ -228,22 +248,29 @@ class Shardex:
 
     @property
     def lost(self) -> tuple[Lost, ...]:
-        """What recoveries have given up, ever."""
+        """All losses that recoveries of this index have reported."""
         return self._lost
 
     @property
     def log_report(self) -> Report:
-        """What was found in the log when the index was opened for writing."""
+        """The state in which the log was found when the index was opened for writing."""
         return Report() if self._log is None else self._log.report
 
     def search(self, vector: ArrayLike, k: int = 10, slop: int | None = None, *, exact: bool = False) -> list[Found]:
-        """The `k` postings whose vectors point most nearly in the direction of this one, best first; fewer if there are fewer.
+        """Find the `k` postings with the highest cosine similarity to `vector`.
 
-        `slop` is how many shards it looks at (default: that of the settings).  `exact` looks at all.
+        Args:
+            vector: The query, with `config.vector_size` elements.
+            k: The number of results.
+            slop: The search effort, in shards' worth of postings.  A higher value improves recall.  The default is `config.slop`.
+            exact: Compare the query with every posting.
+
+        Returns:
+            The results, best first.  There are fewer than `k` only if the index has fewer postings.
 
         Raises:
-            InputError: the vector is of another size, not finite or all zeros, or `k` or `slop` is less than 1.
-            DamageError: a shard that it looks at is damaged.
+            InputError: The vector has the wrong size, is not finite or is all zeros, or `k` or `slop` is less than 1.
+            DamageError: A shard that the search needs is damaged.
         """
         slop = self.config.slop if slop is None else slop
         for name, value in (("k", k), ("slop", slop)):
@@ -260,23 +287,23 @@ class Shardex:
                     raise DamageError(f"{error.filename} is missing: {advice}") from error
 
     def _moved_on(self, view: View) -> bool:
-        """Whether a flush has replaced a view whose file is gone.  In a process that only reads, the flush was another's."""
+        """Return whether a flush has replaced `view`.  A read-only index first refreshes if another process has flushed."""
         if self._lock is None and view is self._view and read_manifest(self.directory)[0].generation > self.manifest.generation:
             self.refresh()
         return view is not self._view
 
     def refresh(self) -> None:
-        """In an index that was opened for reading only: see what others have written since.
+        """Load the changes that other processes have made since this read-only index was opened.  Do nothing in a writable index.
 
         Raises:
-            DirectoryError, DamageError: as `open`.
+            DirectoryError, DamageError: As for `open`.
         """
         if self._lock is None:
             newer = type(self)._watching(self.directory)
             self.manifest, self._number, self._lost, self._view = newer.manifest, newer._number, newer._lost, newer._view
 
     def stats(self) -> Stats:
-        """The index in numbers.  Cost: reads the documents of all shards."""
+        """Return statistics of the index.  Cost: reads the document ids of all shards."""
         view = self._view
         documents = np.concatenate([view.fresh().documents, *(part.documents() for part in view.parts)])
         return Stats(
@@ -294,14 +321,19 @@ class Shardex:
     # ---- writing
 
     def add_postings(self, postings: Iterable[Posting] | Rows, *, replace: bool = False, durable: bool = True) -> int:
-        """Add postings in one transaction; returns its number.  One with the document, start and length of an older one replaces that.
+        """Add postings in one transaction.  A posting replaces an older one with the same document, start and length.
 
-        `replace` removes all other postings of these documents in the same transaction.  Without `durable` a crash may take it back
-        until `sync` has returned.
+        Args:
+            postings: The postings to add.
+            replace: Also remove all other postings of these documents, in the same transaction.
+            durable: Sync before returning.  If False, a crash may undo the transaction until `sync` has returned.
+
+        Returns:
+            The number of the transaction.  If `postings` is empty, the number of the previous one.
 
         Raises:
-            InputError: one of them cannot be used; nothing was added.
-            StorageError: the disk refused: says whether nothing was added, or nobody knows.
+            InputError: A posting is invalid.  Nothing was added.
+            StorageError: The disk failed.  Nothing was added, unless the error is an `UnknownOutcomeError`.
         """
         rows = postings if isinstance(postings, Rows) else Rows.of(postings, self.config.vector_size)
         if rows.vectors.shape[1] != self.config.vector_size:
@@ -312,11 +344,18 @@ class Shardex:
         return self.commit(removed, rows, durable=durable) if len(rows) else self._number
 
     def remove_documents(self, documents: Iterable[int], *, durable: bool = True) -> int:
-        """Remove all postings of some documents in one transaction; returns how many there were.
+        """Remove all postings of some documents in one transaction.
+
+        Args:
+            documents: The ids of the documents.  Unknown ids are ignored.
+            durable: As for `add_postings`.
+
+        Returns:
+            The number of postings removed.
 
         Raises:
-            InputError: an id is no number of 128 bits.
-            StorageError: the disk refused; see `add_postings`.
+            InputError: An id is not an unsigned 128-bit integer.
+            StorageError: The disk failed, as for `add_postings`.
         """
         gone = as_documents(documents)
         before = len(self)
@@ -325,37 +364,37 @@ class Shardex:
         return before - len(self)
 
     def commit(self, removed: NDArray[np.uint64], added: Rows, *, durable: bool) -> int:
-        """Carry out one transaction."""
+        """Commit a transaction that removes the documents `removed` and then adds `added`.  Return its number."""
         log = self._writer()
         number = self._number + 1
-        if len(added) >= self.config.pending:  # by way of the log it would be written twice, and copied in memory
+        if len(added) >= self.config.pending:  # bypass the log, which would write the postings twice and copy them in memory
             self._move(self._changes.mark_gone(self._view, removed, added), number, added)
             return number
         view = self._changes.apply(self._view, removed, added)
         try:
             log.append(self.records(number, removed, added))
         except OSError as error:
-            full = error.errno in (errno.ENOSPC, errno.EDQUOT) and not log.failed  # an fsync may say so, too, of what came before
+            full = error.errno in (errno.ENOSPC, errno.EDQUOT) and not log.failed  # an fsync of earlier records can also report a full disk
             raise self._refused(error, harmless=full) from error
         self._unsynced = True
-        if durable or view.waiting >= self._flush_at:  # a flush needs it, and whoever adds is told if it fails
+        if durable or view.waiting >= self._flush_at:  # a flush needs the sync anyway, and the caller must see its failure
             self.sync()
         self._number, self._view = number, view
         if view.waiting >= self._flush_at:
-            self._flush_at = view.waiting + self.config.pending // 4  # the next try, if this one fails
-            with suppress(ShardexError):  # the transaction is in the log, whatever becomes of the flush
+            self._flush_at = view.waiting + self.config.pending // 4  # when to retry if this flush fails
+            with suppress(ShardexError):  # the transaction is safe in the log even if the flush fails
                 self.flush()
         return number
 
     def records(self, number: int, removed: NDArray[np.uint64], added: Rows) -> list[bytes]:
-        """The log records of a transaction: one, so that it is there whole or not at all."""
+        """Encode a transaction as log records.  There is only one record, which makes the transaction atomic."""
         return [Transaction.of(number, removed, added).encode()]
 
     def sync(self) -> None:
-        """Make durable what was added or removed.  Nobody is answered before this has returned.
+        """Make all earlier transactions durable.
 
         Raises:
-            StorageError: whether it is shows when the index is opened again.
+            UnknownOutcomeError: The sync failed.  Reopen the index to learn which transactions survived.
         """
         if self._unsynced:
             try:
@@ -365,7 +404,7 @@ class Shardex:
             self._unsynced = False
 
     def _writer(self) -> SegmentedLog:
-        """The log, for who may write."""
+        """Return the log, or raise if the index is read-only, closed, or unusable after a disk error."""
         if self._broken:
             raise UnknownOutcomeError(self._broken)
         if self._log is None:
@@ -374,7 +413,7 @@ class Shardex:
         return self._log
 
     def _refused(self, error: OSError, *, harmless: bool) -> StorageError:
-        """What to say of a write that failed.  Unless that was `harmless` nothing more is written before the index is opened again."""
+        """Return the error for a failed write.  Unless it is `harmless`, also block all writes until the index is reopened."""
         reason = f"the disk of {self.directory} refused a write: {error.strerror or error}"
         if harmless:
             return StorageError(f"{reason}; nothing was changed")
@@ -384,25 +423,26 @@ class Shardex:
     # ---- from the log to shards
 
     def flush(self) -> None:
-        """Move everything from the log to shards.
+        """Move all pending transactions from the log to shards.
 
-        Cost: writes the shards anew that get postings.
+        Cost: rewrites each shard that receives postings.
 
         Raises:
-            StorageError: the disk refused; everything is still there, and in the log, except perhaps what was not `durable`.
-            DamageError: a shard that has to be written anew cannot be read.
+            StorageError: The disk failed.  All durable transactions are still in the index.
+            DamageError: A shard that must be rewritten cannot be read.
         """
         self._writer()
         if self._number > self.manifest.applied or self._lost != self.manifest.lost:
             self._move(self._view, self._number)
 
     def _move(self, view: View, number: int, *extra: Rows) -> None:
-        """Make `view` with the `extra` postings, which is the state after transaction `number`, that of the shards.
+        """Write `view` plus the `extra` postings to shards, as the state after transaction `number`.
 
-        The manifest says from which record of the log on to go on, so the log must not end before that one after a power loss.
+        The log is synced first.  The manifest names the record at which replay starts, so a power loss must not shorten the log below that
+        record.
         """
         self.sync()
-        self._writer().sync_mark()  # cheap beside a flush, and it bounds how far a power loss can set the mark back
+        self._writer().sync_mark()  # cheap compared with a flush, and limits how far a power loss can set the mark back
         self._generation += 1
         flush = self.flush_type(self.directory, self.config, self._generation, self._progress)
         flush.extra += extra
@@ -420,15 +460,15 @@ class Shardex:
         self.clear()
 
     def publish(self, manifest: Manifest) -> None:
-        """From here on the new shards count.  What the old ones need is still there."""
+        """Write the manifest, which switches the index to the new shards.  The old shards and the log are not yet removed."""
         write_manifest(self.directory, manifest)
 
     def may_count(self, manifest: Manifest) -> bool:
-        """Whether a manifest that could not be published may be found when the index is opened again."""
+        """Return whether a manifest whose write failed may still take effect when the index is reopened."""
         return is_written(self.directory, manifest)
 
     def clear(self) -> None:
-        """Remove what the manifest does not need, in log and shards.  What cannot be removed is left for next time."""
+        """Remove the log segments and shards that the manifest no longer needs.  After an error, leave the rest for the next call."""
         with suppress(OSError):
             self._writer().truncate_before(self.manifest.sequence)
             used = {entry.file for entry in self.manifest.shards}
@@ -436,13 +476,13 @@ class Shardex:
                 if path.name not in used:
                     path.unlink()
 
-    # ---- the end
+    # ---- closing
 
     def close(self) -> None:
-        """Make everything durable, and let others write.
+        """Make all transactions durable, and release the write lock.
 
         Raises:
-            StorageError: what was added without `durable` may be lost.
+            StorageError: Transactions that were committed with `durable=False` may be lost.
         """
         log, self._log = self._log, None
         if log is None or self._lock is None:
@@ -452,7 +492,7 @@ class Shardex:
             log.close()
             good = not self._broken
         except OSError as error:
-            if not self._broken:  # else it was told
+            if not self._broken:  # otherwise the failure was already reported
                 raise self._refused(error, harmless=False) from error
         finally:
             self._lock.release(good=good)
@@ -465,7 +505,7 @@ class Shardex:
 
 
 def explained(directory: Path, error: OSError) -> ShardexError:
-    """Why a directory cannot be used."""
+    """Convert an OSError into a `DirectoryError` that suggests a remedy."""
     advice = {
         errno.ENOSPC: "free some space",
         errno.EDQUOT: "free some space",

@@ -1,21 +1,20 @@
-"""What an index owes its clients, whatever crashes.
+"""The properties that Shardex guarantees despite crashes.
 
-=============================================  ====================================================================================
-every acknowledged posting is found            `AcknowledgedIsFound`
-nothing is found twice                         `NoDuplicates(found)`
-nothing removed or replaced comes back         `RemovedStaysAway`
-a transaction is there whole, or not at all    `WholeTransactions`
-what was refused is not there                  `RefusedStaysAway`
-no transaction is missing without a report     `GapsAreReported`
-nothing is given up while disks are sound      `FilesIntact`
-verifying finds every loss, and nothing else   `VerifyIsRight`
-a search ranks as brute force does             `ExactIsBruteForce`
-=============================================  ====================================================================================
+- `AcknowledgedIsFound`: every acknowledged posting is found.
+- `NoDuplicates(found)`: no posting is found twice.
+- `RemovedStaysAway`: removed or replaced postings do not return.
+- `WholeTransactions`: transactions are atomic.
+- `RefusedStaysAway`: a rejected transaction has no effect.
+- `GapsAreReported`: every lost transaction is reported.
+- `FilesIntact`: recovery drops nothing unless a fault damaged files.
+- `VerifyIsRight`: verification reports every loss, and raises no false alarm.
+- `ExactIsBruteForce`: a search ranks postings as brute force does.
 
-What was added without syncing it may be missing after a crash, until something is synced that a client asked for later.
+A crash may undo an unsynced add, until a later request syncs the log.
 
-A document is added once, which is its version 0, and may be replaced by later versions, each with a number of its own.  A **look** is a
-search for all postings, whose starts tell the version.  What operations are given and return stands in `scenario.py`.
+A document is added once, as version 0.  It may then be replaced by versions with unique numbers.  A `Text` is one version of a document,
+and the start of a posting encodes its version.  A `Look` is the result of a search for all postings.  `scenario.py` defines the operations'
+arguments and results.
 """
 
 from __future__ import annotations
@@ -50,24 +49,24 @@ __all__ = [
 
 VECTOR_SIZE = 4
 TOLERANCE = 1e-4
-"""By how much scores may differ: the index computes with 32 bits, and they are told with five digits."""
+"""The allowed difference between scores.  The index computes in 32 bits, and the scenario rounds scores to five digits."""
 
 DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file"})
-"""Kinds of fault that damage what was durable.  What is lost by them must be reported."""
+"""Fault kinds that damage durable data.  The resulting losses must be reported."""
 
 HOPELESS = frozenset({"misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
-"""Kinds of fault after which no single host can keep its promises, nor know what it has lost."""
+"""Fault kinds after which a single host can neither keep its guarantees nor detect its losses."""
 
 
 def vector_of(document: int, start: int) -> tuple[float, ...]:
-    """The vector of a posting, of length 1: a hash of what it is called."""
+    """Return the unit vector of a posting, derived from a hash of its document and start."""
     numbers = [byte - 127.5 for byte in blake2b(f"{document}/{start}".encode(), digest_size=VECTOR_SIZE).digest()]
     length = hypot(*numbers)
     return tuple(number / length for number in numbers)
 
 
 class Look(NamedTuple):
-    """What a search for all has found: the number of the vector that it was for, the postings as (document, start), and their scores."""
+    """The result of a search for all postings: the query's number, the postings as (document, start), and their scores."""
 
     probe: int
     postings: tuple[tuple[int, int], ...]
@@ -75,7 +74,7 @@ class Look(NamedTuple):
 
 
 def looks(operation: Operation) -> list[Look]:
-    """The looks of an operation."""
+    """Return the search results of a successful search or audit, and an empty list for any other operation."""
     if not operation.ok or operation.function not in ("search", "audit"):
         return []
     result = cast("tuple[Any, ...]", operation.result)
@@ -83,13 +82,13 @@ def looks(operation: Operation) -> list[Look]:
 
 
 def found(operation: Operation) -> Iterator[Value] | None:
-    """The postings that an operation has found, each with the search that found it."""
+    """Iterate over (probe, document, start) for each posting that an operation found.  Return None if it has no search result."""
     seen = looks(operation)
     return ((look.probe, *posting) for look in seen for posting in look.postings) if seen else None
 
 
 VERSION_SIZE = 4
-"""How many starts each version of a document has for its postings."""
+"""The number of start positions that are reserved for each version of a document."""
 
 
 class Text(NamedTuple):
@@ -103,12 +102,12 @@ class Text(NamedTuple):
 
 
 def starts(version: int, count: int) -> range:
-    """The starts of a version's postings."""
+    """Return the start positions of the `count` postings of a version."""
     return range(VERSION_SIZE * version, VERSION_SIZE * version + count)
 
 
 def written(operation: Operation | Invoke) -> tuple[Text, int] | None:
-    """The text that a client has the index keep, and its number of postings."""
+    """Return the document version that an add or replace writes, with its number of postings.  Return None for other operations."""
     match operation.function, operation.argument:
         case "add" | "add_unsynced", (int(document), int(count)):
             return Text(document, 0), count
@@ -118,7 +117,7 @@ def written(operation: Operation | Invoke) -> tuple[Text, int] | None:
 
 
 def cleared(operation: Operation | Invoke) -> int | None:
-    """The document whose postings an operation removes, those that it adds excepted."""
+    """Return the document whose existing postings a remove or replace deletes.  Return None for other operations."""
     match operation.function, operation.argument:
         case "remove", int(document):
             return document
@@ -128,7 +127,7 @@ def cleared(operation: Operation | Invoke) -> int | None:
 
 
 def texts(look: Look) -> dict[Text, set[int]]:
-    """The starts that a look has found of each text."""
+    """Group the start positions in a search result by document version."""
     there: dict[Text, set[int]] = {}
     for document, start in look.postings:
         there.setdefault(Text(document, start // VERSION_SIZE), set()).add(start)
@@ -136,26 +135,26 @@ def texts(look: Look) -> dict[Text, set[int]]:
 
 
 SYNCING = frozenset({"add", "replace", "remove", "flush", "sync"})
-"""Operations after which everything is durable that was in the log before."""
+"""Operations that make all earlier transactions durable."""
 
 
 class _Unsynced:
-    """Tells which acknowledged transactions a crash may have taken back, since nothing was synced behind them."""
+    """Tracks the acknowledged transactions that a crash may have undone because they were not synced."""
 
     def __init__(self) -> None:
         self._waiting: list[Operation] = []
         self._taken: set[int] = set()
         self._opened = -1
-        """The event that told of the last time the index was opened."""
+        """The index of the event at which the host last opened its index."""
 
     def opened(self, event: Event, last: int) -> None:
-        """The index was opened again, with this transaction as the last; what it has is durable now."""
+        """Record that the index was reopened with transaction `last` as its latest.  All surviving transactions are now durable."""
         self._taken.update(write.id for write in self._waiting if cast("int", write.result) > last)
         self._waiting.clear()
         self._opened = event.index
 
     def ended(self, operation: Operation) -> None:
-        """An operation has succeeded.  If the index was opened meanwhile, nobody knows whether that came before or after it."""
+        """Record a successful operation.  If the index was reopened during the operation, their order is unknown."""
         undisturbed = operation.invoked > self._opened
         if operation.function == "add_unsynced":
             if undisturbed:
@@ -166,45 +165,45 @@ class _Unsynced:
             self._waiting = [write for write in self._waiting if cast("int", write.completed) > operation.invoked]
 
     def may_be_gone(self, write: Operation) -> bool:
-        """Whether a crash may have taken it back."""
+        """Return whether a crash may have undone `write`."""
         return write.id in self._taken
 
     def is_durable(self, write: Operation) -> bool:
-        """Whether no crash can take it back any longer."""
+        """Return whether `write` is safe from any crash."""
         return write.id not in self._taken and all(other.id != write.id for other in self._waiting)
 
 
 class _Past:
-    """What clients did, and which transactions were reported lost."""
+    """The operations so far, and the transactions that were reported lost."""
 
     def __init__(self) -> None:
         self.unsynced = _Unsynced()
         self.writes: dict[Text, Operation] = {}
         self.clearings: dict[int, dict[int, Operation | None]] = {}
-        """By document and operation, what was asked to clear it; None as long as it may still take effect."""
+        """The removes and replaces of each document, by operation id.  The value is None while the operation may still take effect."""
         self.counts: dict[Text, int] = {}
         self.hopeless = ""
-        """The kind of fault after which nothing is demanded, once it has struck."""
+        """The kind of the first `HOPELESS` fault, after which nothing is checked, or an empty string."""
         self.damaged = False
         """Whether a fault has damaged a file."""
         self.given_up = False
-        """Whether postings are lost of which nobody can say whose they are."""
+        """Whether a recovery dropped postings whose documents are unknown."""
         self.lost: list[tuple[int, int]] = []
         self._pairing = Pairing()
 
     def feed(self, event: Event) -> Operation | None:
-        """The operation that ends with this event."""
+        """Record an event, and return the operation that it ends, if any."""
         if isinstance(event, Incident) and event.kind == "strike":
             if event.detail.get("fault") in HOPELESS:
                 self.hopeless = self.hopeless or str(event.detail["fault"])
             self.damaged = self.damaged or event.detail.get("fault") in DAMAGING
             if event.detail.get("fault") == "bit-rot":
-                # If nothing is written behind the last record, and a bit of it rots, it looks like one that was never acknowledged.
+                # A flipped bit in the log's last record looks like a torn write, so that transaction may be lost without a report.
                 durable = (write for write in self.writes.values() if write.ok and self.unsynced.is_durable(write))
                 last = max([cast("int", write.result) for write in durable], default=0)
                 self.lost.append((last, 2**63))
         if isinstance(event, Observe):
-            if self.damaged and event.values.get("unchecked"):  # the index has said that it cannot know its end
+            if self.damaged and event.values.get("unchecked"):  # the index reported that it cannot check the end of its log
                 self.lost.append((1, 2**63))
             for first, last, postings in cast("tuple[tuple[int, int, int], ...]", event.values.get("lost", ())):
                 self.lost.append((first, last or 2**63))
@@ -229,32 +228,32 @@ class _Past:
         return operation
 
     def may_be_cleared(self, text: Text, write: Operation) -> bool:
-        """Whether somebody asked to clear the document, and that may have taken effect after this write."""
+        """Return whether another remove or replace of the document may have taken effect after `write`."""
         others = (clearing for number, clearing in self.clearings.get(text.document, {}).items() if number != write.id)
         return any(other is None or cast("int", other.completed) > write.invoked for other in others)
 
     def excused(self, number: int) -> bool:
-        """Whether a transaction was reported lost, or may be among postings that were."""
+        """Return whether transaction `number` may be missing, because of a reported loss or an undetectable one."""
         return bool(self.hopeless) or self.given_up or any(first <= number <= last for first, last in self.lost)
 
 
 @dataclass(frozen=True)
 class _Rule:
-    """A property that judges each look by what went before.  `held` says what is true if no look was wrong."""
+    """A property that checks each search result against the preceding events.  `held` is the reason of a valid verdict."""
 
     name: str = ""
     held: ClassVar[str] = ""
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Monitor(self)
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
-        """Invalid if there can be no such look."""
+        """Return an invalid verdict if the search result violates the property, and None otherwise."""
         raise NotImplementedError
 
     def invalid(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
-        """What is wrong, and with which operations."""
+        """Build an invalid verdict with `operations` as its evidence."""
         told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
         return Verdict(self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events))
@@ -277,7 +276,7 @@ class _Monitor:
         return None
 
     def finish(self) -> Verdict:
-        """Valid: no look was wrong."""
+        """Return a valid verdict, because no search violated the property."""
         if self.past.hopeless:
             return Verdict(self.rule.name, Status.VALID, excused(self.past.hopeless))
         return Verdict(self.rule.name, Status.VALID, f"{self.seen} searches, and {self.rule.held}" if self.seen else "nobody searched")
@@ -287,16 +286,16 @@ class _Monitor:
 class AcknowledgedIsFound(_Rule):
     """Every posting of an acknowledged transaction is found by a search that begins later.
 
-    Formula: for an add or replacement that ended before a look began, the look has all its postings, unless somebody asked to remove or
-    replace the document and that may have come later, the transaction was reported lost, or it was not synced and a crash may have taken it
-    back.  Evidence: `lost`.  Cost: a look-up per text and look.
+    Formula: a search returns all postings of each add or replace that ended before it began.  There are three exceptions: a remove or
+    replace of the document may have come later, the transaction was reported lost, or it was unsynced and a crash may have undone it.
+    Evidence: `lost`.  Cost: a look-up per document version and search.
     """
 
     name: str = "AcknowledgedIsFound"
     held: ClassVar[str] = "none lacks an acknowledged posting that had to be there"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
-        """Look for each text."""
+        """Check that the result includes each acknowledged document version."""
         there = texts(look)
         for text, write in past.writes.items():
             if not write.ok or write.completed is None or write.completed > operation.invoked or past.unsynced.may_be_gone(write):
@@ -309,18 +308,17 @@ class AcknowledgedIsFound(_Rule):
 
 @dataclass(frozen=True)
 class RemovedStaysAway(_Rule):
-    """What was removed or replaced is not found again, neither from an old shard nor from the log.
+    """Removed or replaced postings never return, either from an old shard or from the log.
 
-    Formula: for a removal or replacement that was acknowledged before a look began, the look has no posting of this document whose add or
-    replacement had ended before that one began, unless something was reported lost.  Evidence: `returned`.  Cost: a look-up per text that
-    is found.
+    Formula: after an acknowledged remove or replace of a document, a search returns no posting whose write ended before that remove or
+    replace began.  A reported loss lifts this requirement.  Evidence: `returned`.  Cost: a look-up per document version found.
     """
 
     name: str = "RemovedStaysAway"
     held: ClassVar[str] = "none finds a removed or replaced text that had to stay away"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
-        """Look for what has cleared each document that is found."""
+        """Check that no document version in the result was removed or replaced earlier."""
         for text in texts(look):
             write = past.writes.get(text)
             if write is None or not write.ok or past.lost:
@@ -336,17 +334,17 @@ class RemovedStaysAway(_Rule):
 
 @dataclass(frozen=True)
 class WholeTransactions(_Rule):
-    """A transaction is there whole, or not at all.
+    """Transactions are atomic: a search finds all postings of a transaction, or none.
 
-    Formula: a look that has one posting of a text has all that its transaction gave it, and never those of two replacements of one
-    document, unless something was reported lost.  Evidence: `half`, `both`.  Cost: linear in what is found.
+    Formula: a search that returns one posting of a document version returns all of them, and never returns two replacements of one
+    document.  A reported loss lifts this requirement.  Evidence: `half`, `both`.  Cost: linear in the size of the results.
     """
 
     name: str = "WholeTransactions"
     held: ClassVar[str] = "none finds only a part of a transaction that had to be whole"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
-        """Count the postings of each text."""
+        """Check the number of postings of each document version in the result."""
         replaced: dict[int, Text] = {}
         for text, there in texts(look).items():
             count = past.counts.get(text, 0)
@@ -363,23 +361,23 @@ class WholeTransactions(_Rule):
 
 
 def _writes(past: _Past, *wanted: Text) -> list[Operation]:
-    """The operations that wrote these texts, as far as they have ended."""
+    """Return the finished operations that wrote these document versions."""
     return [past.writes[text] for text in wanted if text in past.writes]
 
 
 @dataclass(frozen=True)
 class RefusedStaysAway(_Rule):
-    """What a client was told is refused is not there, then or later.
+    """A transaction that was reported as failed never becomes visible.
 
-    Formula: no look has a posting of an add or replacement that had failed before it began.  Evidence: `refused-found`.  Cost: a look-up
-    per text that is found.
+    Formula: no search returns a posting of an add or replace that failed before the search began.  Evidence: `refused-found`.  Cost: a
+    look-up per document version found.
     """
 
     name: str = "RefusedStaysAway"
     held: ClassVar[str] = "none finds what had been refused"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
-        """Look for writes that have failed."""
+        """Check that the result has no posting of a failed write."""
         for text in texts(look):
             write = past.writes.get(text)
             if write is not None and write.outcome is Outcome.FAIL and write.completed is not None and write.completed < operation.invoked:
@@ -389,16 +387,16 @@ class RefusedStaysAway(_Rule):
 
 @dataclass(frozen=True)
 class ExactIsBruteForce(_Rule):
-    """A search gives the scores that comparing all vectors gives, the best first.
+    """A search returns the same scores as a brute-force comparison, best first.
 
-    Formula: the scores of a look are the cosines of its postings' vectors with the one that was asked for, and do not rise.  Evidence:
-    `wrong-score`, `wrong-order`.  Cost: one product per posting.
+    Formula: each score is the cosine between the posting's vector and the query, and the scores do not increase.  Evidence: `wrong-score`,
+    `wrong-order`.  Cost: one dot product per posting.
     """
 
     name: str = "ExactIsBruteForce"
     held: ClassVar[str] = "all scores are those of brute force, the best first"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # it needs no past
+    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
         """Compare the scores with those of brute force."""
         probe = vector_of(look.probe, 0)
         scores = [sumprod(vector_of(*posting), probe) for posting in look.postings]
@@ -414,22 +412,22 @@ class ExactIsBruteForce(_Rule):
 
 
 def sumprod(left: Sequence[float], right: Sequence[float]) -> float:
-    """The product of two vectors."""
+    """Return the dot product of two vectors."""
     return sum(one * other for one, other in zip(left, right, strict=True))
 
 
 @dataclass(frozen=True)
 class GapsAreReported:
-    """Transactions are numbered without gaps, and none is missing without a report.
+    """Transaction numbers are unique, and no acknowledged transaction is lost without a report.
 
-    Formula: no number is given to two transactions; and when the index is opened again its last transaction is not older than any that
-    was acknowledged, unless that was reported lost or was not synced.  Evidence: `number-twice`, `gap`.  Cost: a look-up per transaction.
+    Formula: no two transactions get the same number.  A reopened index ends no earlier than any acknowledged transaction, unless that one
+    was unsynced or was reported lost.  Evidence: `number-twice`, `gap`.  Cost: a look-up per transaction.
     """
 
     name: str = "GapsAreReported"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Numbers(self.name)
 
 
@@ -462,7 +460,7 @@ class _Numbers:
         return None
 
     def finish(self) -> Verdict:
-        """Valid: nothing is missing."""
+        """Return a valid verdict, because no unreported loss was found."""
         if self._past.hopeless:
             return Verdict(self._name, Status.VALID, excused(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{len(self._given)} transactions were acknowledged, and none is missing without a report")
@@ -470,7 +468,7 @@ class _Numbers:
 
 @dataclass(frozen=True)
 class VerifyIsRight:
-    """Verifying an index finds something wrong if acknowledged transactions are missing, and nothing after a mere crash.
+    """Verification reports a problem if acknowledged transactions are missing, and reports none after a mere crash.
 
     Formula: a host that observes `verified` without `findings` has every durable transaction that was not reported lost.  It observes
     `findings` only after a fault that damages files.  Evidence: `false-success`, `false-alarm`.  Cost: a look-up per transaction and start.
@@ -515,17 +513,17 @@ class _Verifications:
 
 @dataclass(frozen=True)
 class FilesIntact:
-    """A recovery gives nothing up, and finds nothing inconsistent, unless a disk was made to damage its files.
+    """A recovery drops no data and finds no inconsistency, unless a fault has damaged files.
 
-    Formula: a host observes `lost` or `wrong` with something in it only after a fault that damages what is durable; a power loss is none.
-    `files`, if it is observed with them, names the file of each loss and what is wrong with it.  Evidence: `given-up`, `inconsistent`.
-    Cost: a look-up per event.
+    Formula: a host observes a non-empty `lost` or `wrong` only after a fault that damages durable data.  A power loss is not such a fault.
+    The optional observation `files` gives the file and the reason of each loss.  Evidence: `given-up`, `inconsistent`.  Cost: a look-up per
+    event.
     """
 
     name: str = "FilesIntact"
 
     def start(self) -> Monitor:
-        """A fresh monitor."""
+        """Return a fresh monitor."""
         return _Intact(self.name)
 
 
@@ -547,27 +545,27 @@ class _Intact:
                 reason = f"{event.host} has given up {losses[0][0]}, though no disk was made to damage its files"
                 return Verdict(self._name, Status.INVALID, reason, evidence)
             wrong = cast("tuple[str, ...]", event.values.get("wrong", ()))
-            if wrong and self._wrong is None:  # what clients see of it says more, so it goes first
+            if wrong and self._wrong is None:  # deferred to the end, because a violation that clients see is more informative
                 evidence = Evidence("inconsistent", wrong, (), (event.index,), (event.host,))
                 self._wrong = Verdict(self._name, Status.INVALID, f"{event.host} finds its index inconsistent: {wrong[0]}", evidence)
         return None
 
     def finish(self) -> Verdict:
-        """Valid: all files could be used."""
+        """Return the first inconsistency, or a valid verdict if there was none."""
         if self._wrong is not None:
             return self._wrong
         return Verdict(self._name, Status.VALID, excused(self._damaged) if self._damaged else "nothing was given up, or found inconsistent")
 
 
 def _losses(event: Observe) -> list[tuple[str, str]]:
-    """What a host gave up, in words, with its file and what is wrong with that as far as it has told them."""
+    """Return (description, reason) for each loss in an observation.  The reason is empty if the host gave none."""
     rows = cast("tuple[tuple[int, int, int], ...]", event.values["lost"])
     files = cast("tuple[tuple[str, str], ...]", event.values.get("files", (("", ""),) * len(rows)))
     return [(_given_up(*row) + (file and f" in {file}"), why) for row, (file, why) in zip(rows, files, strict=True)]
 
 
 def _given_up(first: int, last: int, postings: int) -> str:
-    """A row of `lost` in words."""
+    """Describe one row of the observation `lost`."""
     if postings:
         return f"{postings} posting{'' if postings == 1 else 's'}"
     if first == last:

@@ -1,7 +1,7 @@
-"""Who may change an index: one process at a time, by a lock of the operating system, which ends with its process.
+"""The write lock of an index.  It is an operating-system lock, so it is released when its process exits.
 
-The file `lock` also says what its owner does.  An owner that ends in good order makes it empty, so words in a file that nobody has locked
-were left by a crash.
+The owner writes its activity into the file `lock`, and clears it on a clean exit.  An unlocked file that names an activity therefore
+indicates a crash.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ FILE = "lock"
 
 
 class Lock:
-    """The lock of an index's directory, held until `release`.
+    """The write lock of an index, held from construction until `release`.  `work` is the activity to record, such as "recovering".
 
     Raises:
-        BusyError: another process has it.
-        OSError: the file cannot be written.
+        BusyError: Another process holds the lock.
+        OSError: The lock file cannot be written.
     """
 
     def __init__(self, directory: Path, work: str) -> None:
@@ -35,7 +35,7 @@ class Lock:
                     f"another process is {doing} the index in {directory}: wait until it has ended, or end it"
                 )
             self.found = _words(self._descriptor)
-            """What the last owner was doing when it crashed; empty if it ended in good order."""
+            """The previous owner's activity if it crashed, or an empty string if it exited cleanly."""
             self._say(work)
         except BaseException:
             os.close(self._descriptor)
@@ -47,11 +47,11 @@ class Lock:
         os.fsync(self._descriptor)
 
     def release(self, *, good: bool = True) -> None:
-        """Let others have it.  `good`: nothing is left to be done."""
+        """Release the lock.  If `good` is False, leave the activity in the file, as a crash would."""
         self._unlock("" if good else None)
 
     def restore(self) -> None:
-        """Release the lock and leave the file as it was found.  A refused attempt is no crash, and must not hide an earlier one."""
+        """Release the lock and restore the file's previous content.  A failed open is not a crash, and must not hide an earlier one."""
         self._unlock(self.found)
 
     def _unlock(self, words: str | None) -> None:
@@ -59,7 +59,7 @@ class Lock:
             descriptor = self._descriptor
             try:
                 if words is not None:
-                    with suppress(OSError):  # then it looks like a crash, which costs whoever comes next a look
+                    with suppress(OSError):  # on failure the exit looks like a crash, which is harmless
                         self._say(words)
             finally:
                 self._descriptor = -1
@@ -67,7 +67,7 @@ class Lock:
 
 
 def left_behind(directory: Path) -> str | None:
-    """What a crashed owner was doing; empty if the last one ended in good order, None while somebody has the index."""
+    """Return the activity of a crashed owner, an empty string after a clean exit, or None while the lock is held."""
     try:
         descriptor = os.open(directory / FILE, os.O_RDONLY)
     except FileNotFoundError:

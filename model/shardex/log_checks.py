@@ -41,7 +41,7 @@ def find_damage(directory: Path, manifest: Manifest, report: Report) -> list[Dam
 
 
 def find_losses(manifest: Manifest, damaged: list[Damage]) -> list[Lost]:
-    """Return the transactions that this damage has cost.  Records that are in the shards already cost none."""
+    """Return the transactions that were lost to this damage.  Records that are already in the shards do not count."""
     lost = []
     for damage in damaged:
         if damage.first is not None and (damage.last is None or damage.last >= manifest.sequence):

@@ -1,7 +1,8 @@
-"""The manifest: which shards there are, what was removed from them, and up to which transaction they hold everything.
+"""The manifest, which lists the shards, their removed postings, and the last transaction that they include.
 
-It stands in two files.  Each is replaced by rename, the second when the first is durable, and whatever an older manifest needs (shards,
-log) is removed only when both are.  So each of the two is a whole index at every moment, and damage to one loses nothing.
+It is stored in two files.  Each is replaced by a rename, and the second only after the first is durable.  Shards and log segments that an
+older manifest needs are removed only after both are durable.  Each file therefore describes a complete index at all times, and damage to
+one loses nothing.
 """
 
 from __future__ import annotations
@@ -25,7 +26,11 @@ _HEAD = struct.Struct("<8sII")
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True):
-    """A shard: its file, how many postings it has, one bit for each that was removed (empty for none), and the centroid of the others."""
+    """The manifest's entry for a shard.
+
+    `count` includes removed postings.  `removed` is a bitmap of those, or empty if there are none.  `centroid` is that of the remaining
+    postings.
+    """
 
     file: str
     count: int
@@ -34,7 +39,10 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Lost(msgspec.Struct, frozen=True, array_like=True):
-    """What a recovery gave up: transactions `first` to `last` (0 if nobody can tell how many), or so many `postings` of a shard."""
+    """Data that a recovery dropped: either transactions `first` to `last`, or a number of `postings` from a shard.
+
+    `last` is 0 if the number of lost transactions is unknown.  `file` is the damaged file, and `why` describes the damage.
+    """
 
     first: int
     last: int
@@ -53,10 +61,10 @@ class Lost(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """An index but for its log.
+    """The state of an index, apart from its log.
 
-    `generation` counts manifests.  `applied` is the last transaction whose effects are in the shards, `sequence` the first record of the
-    log that may hold a later one.
+    `generation` increases with each new manifest.  `applied` is the last transaction that the shards include.  `sequence` is the first log
+    record that may hold a later one.
     """
 
     config: Config
@@ -67,21 +75,21 @@ class Manifest(msgspec.Struct, frozen=True):
     lost: tuple[Lost, ...] = ()
 
     def number_of(self, sequence: int) -> int:
-        """The transaction in a record of the log: from `sequence` on each has one."""
+        """Return the number of the transaction in log record `sequence`.  From `self.sequence` on, each record holds one transaction."""
         return self.applied + 1 + sequence - self.sequence
 
     def encode(self) -> bytes:
-        """As a file."""
+        """Return the content of a manifest file."""
         body = msgspec.msgpack.encode(self)
         return _HEAD.pack(MAGIC, VERSION, crc32(body)) + body
 
     @classmethod
     def decode(cls, data: bytes) -> Manifest:
-        """From a file.
+        """Parse the content of a manifest file.
 
         Raises:
-            DirectoryError: a newer version wrote it.
-            ValueError: it is damaged.
+            DirectoryError: A newer version wrote it.
+            ValueError: It is damaged.
         """
         if len(data) < _HEAD.size:
             raise ValueError("it is empty" if not data else "it is cut off")
@@ -96,10 +104,10 @@ class Manifest(msgspec.Struct, frozen=True):
 
 
 def write_manifest(directory: Path, manifest: Manifest) -> None:
-    """Make it the index's manifest, durable in both files.
+    """Write the manifest durably to both files.
 
     Raises:
-        OSError: it cannot be written; the old one or this one holds.
+        OSError: A write failed.  Either the old manifest or the new one is in effect.
     """
     data = manifest.encode()
     for name in FILES:
@@ -107,7 +115,7 @@ def write_manifest(directory: Path, manifest: Manifest) -> None:
 
 
 def is_written(directory: Path, manifest: Manifest) -> bool:
-    """Whether a manifest whose writing has failed may be there nevertheless."""
+    """Return whether a manifest may be on disk although writing it failed."""
     try:
         return any(read_file(directory / name) == manifest.encode() for name in FILES)
     except OSError:
@@ -115,12 +123,12 @@ def is_written(directory: Path, manifest: Manifest) -> bool:
 
 
 def read_manifest(directory: Path) -> tuple[Manifest, tuple[str, ...]]:
-    """The latest manifest, and what is wrong with either file, as sentences.
+    """Return the latest manifest, and a message for each problem with its two files.
 
     Raises:
-        DirectoryError: there is none, or a newer version wrote it.
-        DamageError: both files are damaged.
-        StorageError: the disk does not give them.
+        DirectoryError: There is no manifest, or a newer version wrote it.
+        DamageError: Neither file is valid.
+        StorageError: Neither file is usable, and at least one had a read error.
     """
     manifest, damaged, interrupted = check_manifests(directory)
     stale = (f"{directory / FILES[1]} is of another generation: a crash came between the two",) if interrupted else ()
@@ -147,7 +155,7 @@ def check_manifests(directory: Path) -> tuple[Manifest, tuple[str, ...], bool]:
             wrong.append(f"{path} cannot be read: {error.strerror or error}")
     if missing == len(FILES):
         raise DirectoryError(f"there is no index in {directory}: create one with `shardex build`")
-    if not found and unreadable:  # that says nothing of what is stored
+    if not found and unreadable:  # a read error does not prove damage
         raise StorageError(f"{'; '.join(wrong)}: look at the disk")
     if not found:
         raise DamageError(f"{'; '.join(wrong)}: restore one of the two from a copy")

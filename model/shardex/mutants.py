@@ -1,7 +1,7 @@
-"""Planted bugs: Shardex as it would be if one rule had been forgotten.
+"""Planted bugs: variants of Shardex that each break one rule.
 
-Each is a small variant of one class of the index, found here and not behind a switch in it.  A docstring tells the bug's story and, in its
-last line, the minimal trigger: the shortest schedule known to expose it, in actions.
+Each bug subclasses a part of the index, so the index itself has no switches for them.  Each docstring explains the bug and ends with its
+minimal trigger, which is the shortest schedule known to expose it.
 """
 
 from __future__ import annotations
@@ -52,28 +52,28 @@ __all__ = [
 
 
 class AnswerBeforeFsync(ShardexScenario):
-    """A transaction is answered when it is written, and synced with the next flush.
+    """A transaction is acknowledged after the write, without waiting for fsync.
 
-    The fsync took nine tenths of the time, and the log is on a good disk.  A kill loses nothing, since the kernel has what was written, so
-    all tests that killed the process passed.  A power loss takes the last transactions.
+    Skipping the fsync saves nine tenths of the time.  A kill loses nothing, because the kernel has the data, so tests that kill the process
+    pass.  A power loss loses the last transactions.
 
     Minimal trigger: 2 actions (add; a power loss).
     """
 
     minimal: ClassVar[int] = 2
 
-    class index(Shardex):  # noqa: N801  # the attribute that it overrides
-        """Leaves syncing for later."""
+    class index(Shardex):  # noqa: N801  # named after the attribute that it overrides
+        """An index that does not sync transactions."""
 
         def sync(self) -> None:
-            """Some day."""
+            """Skip the fsync."""
 
 
 class FsyncErrorLeftToTheNext(ShardexScenario):
-    """An fsync that fails is no reason to refuse a transaction: the next one covers the same file.
+    """A failed fsync is ignored, on the assumption that the next one covers the same file.
 
-    It looks like patience with a busy disk.  But the kernel has marked the pages as clean when it reported the error, so the next fsync has
-    nothing to do for them and succeeds: the transaction is acknowledged, can be read, and is on no platter.
+    But the kernel marks the pages clean when it reports the error, so the next fsync succeeds without writing them.  The transaction is
+    acknowledged and readable, but never reaches the disk.
 
     Minimal trigger: 3 actions (fsync fails for a moment; add; a power loss).
     """
@@ -81,13 +81,13 @@ class FsyncErrorLeftToTheNext(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With the patient log."""
+        """An index whose log ignores fsync errors."""
 
         log_type = Patient
 
 
 class _OneByOne(SegmentedLog):
-    """Writes each record by itself."""
+    """A log that writes each record in a separate frame."""
 
     def append(self, records: Sequence[bytes]) -> int:
         for record in records:
@@ -96,10 +96,10 @@ class _OneByOne(SegmentedLog):
 
 
 class TransactionInPieces(ShardexScenario):
-    """Each posting of a transaction is a record of its own.
+    """Each posting of a transaction is logged as a separate record.
 
-    Records became smaller and the code simpler, and one fsync still covers them all.  A power loss during it may keep the first and lose
-    the others: half of a document comes back, and nobody had been told that any of it is there.
+    One fsync still covers all the records.  But a power loss during that fsync may keep the first and lose the others, so recovery restores
+    half of a document.
 
     Minimal trigger: 2 actions (add, with three postings; a power loss during its fsync that keeps what came first).
     """
@@ -107,22 +107,22 @@ class TransactionInPieces(ShardexScenario):
     minimal: ClassVar[int] = 2
 
     class index(Shardex):  # noqa: N801
-        """With small records."""
+        """An index that splits transactions into several records."""
 
         log_type = _OneByOne
 
         def records(self, number: int, removed: NDArray[np.uint64], added: Rows) -> list[bytes]:
-            """One for each posting, and one for what is removed."""
+            """Return one record for the removals, if any, and one for each posting."""
             nobody = as_documents(())
             pieces = [Transaction.of(number, nobody, added.take(slice(at, at + 1))).encode() for at in range(len(added))]
             return [*([Transaction.of(number, removed, added.take(slice(0))).encode()] if len(removed) else []), *pieces]
 
 
 class KeptThoughRefused(ShardexScenario):
-    """A transaction is visible before it is in the log, and stays so if the log refuses it.
+    """A transaction is visible before it is logged, and stays visible if logging fails.
 
-    Searches were to see new postings at once.  When the disk is full the client is told that nothing was changed, and finds its document
-    nevertheless, until the next restart.
+    The goal is that searches see new postings immediately.  On a full disk, the client gets an error stating that nothing changed, but
+    finds its document until the next restart.
 
     Minimal trigger: 5 actions (the disk is full; three documents, of which the last needs another segment; search).
     """
@@ -130,19 +130,19 @@ class KeptThoughRefused(ShardexScenario):
     minimal: ClassVar[int] = 5
 
     class index(Shardex):  # noqa: N801
-        """Shows it first."""
+        """An index that applies a transaction before logging it."""
 
         def commit(self, removed: NDArray[np.uint64], added: Rows, *, durable: bool) -> int:
-            """Apply, then write."""
+            """Update the view, then commit."""
             self._view = self._changes.apply(self._view, removed, added)
             return super().commit(removed, added, durable=durable)
 
 
 class DamageTakenForTornTail(RottingDisk):
-    """The log ends at the first record that cannot be read, wherever that is.
+    """The first unreadable record is treated as the end of the log, wherever it is.
 
-    A crash tears the last record, so a bad checksum means that the log ends there.  One bit that rots in the middle then takes all later
-    transactions with it, and recovery reports success.
+    That is correct for a last record that a crash has torn.  But one flipped bit in the middle then drops all later transactions, and
+    recovery reports success.
 
     Minimal trigger: 4 actions (two documents; a bit of the first one's record flips; the process is killed).
     """
@@ -150,30 +150,30 @@ class DamageTakenForTornTail(RottingDisk):
     minimal: ClassVar[int] = 4
 
     class index(Shardex):  # noqa: N801
-        """With the log that ends early."""
+        """An index whose log treats damage as a torn tail."""
 
         log_type = EndsEarly
 
 
 class _Inclusive(Replay):
-    """Counts from the manifest's transaction on, itself included."""
+    """A replay that also applies the manifest's last transaction."""
 
     def is_new(self, transaction: Transaction) -> bool:
         return transaction.number >= self._manifest.applied
 
 
 class _Trusting(Changes):
-    """Looks for what is removed, and not for what is there already."""
+    """A variant of `Changes` that does not replace existing postings in shards."""
 
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
         return super().without(part, removed, added.take(slice(0)))
 
 
 class ReplaysTheLastAgain(ShardexScenario):
-    """Replay begins with the last transaction that the shards have, instead of the one behind it.
+    """Replay starts at the last transaction in the shards, instead of the one after it.
 
-    An off-by-one that nobody saw while adding a posting again replaced it.  Then somebody found that look-up too slow: new postings are
-    new. Since then the last document before a flush is there twice after a restart.
+    This off-by-one error is harmless while adding a posting again replaces it.  Here that look-up is also skipped, for speed.  After a
+    restart, the last document before a flush appears twice.
 
     Minimal trigger: 3 actions (add; flush; the process is killed).
     """
@@ -181,17 +181,17 @@ class ReplaysTheLastAgain(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With both."""
+        """An index with the off-by-one replay and without replacement in shards."""
 
         replay_type = _Inclusive
         changes_type = _Trusting
 
 
 class ManifestBeforeShards(ShardexScenario):
-    """The manifest names new shards before they are written.
+    """The manifest lists new shards before they are written.
 
-    Whoever reads the manifest should know as early as possible what is coming.  A crash between the two leaves an index that speaks of
-    files that do not exist, and whose log begins behind them.
+    The goal is that readers learn of new shards early.  A crash between the two steps leaves a manifest that lists missing files, and
+    replay skips their transactions.
 
     Minimal trigger: 3 actions (add; flush; the process is killed when the manifest has its name).
     """
@@ -199,13 +199,13 @@ class ManifestBeforeShards(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """Publishes first."""
+        """An index that writes the manifest before the shards."""
 
         class flush_type(Flush):  # noqa: N801
-            """Writes what it has published."""
+            """A flush that writes the manifest before the shards."""
 
             def run(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
-                """Manifest, then shards."""
+                """Write the manifest, then the shards."""
                 self._waiting: list[tuple[Path, Rows]] = []
                 manifest, after = super().run(view, number, sequence, lost)
                 write_manifest(self._folder.parent, manifest)
@@ -214,15 +214,15 @@ class ManifestBeforeShards(ShardexScenario):
                 return manifest, after
 
             def write_shard(self, path: Path, rows: Rows) -> None:
-                """Not yet."""
+                """Queue the shard until the manifest is written."""
                 self._waiting.append((path, rows))
 
 
 class LogCutBeforeManifest(ShardexScenario):
-    """The log is cut when its postings are in new shards, and the manifest that names these is written afterwards.
+    """The log is truncated after the new shards are written, but before the manifest is.
 
-    Both are needed anyway, and the order seemed to be a matter of taste.  Until the manifest has its name the old shards count, and what
-    they lack is in no log any longer.
+    Both steps are needed, so their order looks unimportant.  But the old shards stay in effect until the manifest is renamed into place,
+    and the transactions that they lack are no longer in the log.
 
     Minimal trigger: 3 actions (two documents that begin a segment each; the process is killed when the first is gone).
     """
@@ -230,19 +230,19 @@ class LogCutBeforeManifest(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """Cuts first."""
+        """An index that truncates the log too early."""
 
         def publish(self, manifest: Manifest) -> None:
-            """The log, then the manifest."""
+            """Truncate the log, then write the manifest."""
             self._writer().truncate_before(manifest.sequence)
             super().publish(manifest)
 
 
 class ShardNotSynced(ShardexScenario):
-    """A shard is renamed into place before its content is synced.
+    """A shard is renamed into place without syncing its content.
 
-    The rename is atomic, so nobody ever sees half a shard.  After a power loss the name is there, since the directory was synced, and the
-    file is empty.  The log no longer has what was in it.
+    The rename is atomic, so no reader sees half a shard.  But after a power loss the file can exist and be empty, and the log no longer has
+    its postings.
 
     Minimal trigger: 3 actions (add; flush; a power loss).
     """
@@ -250,13 +250,13 @@ class ShardNotSynced(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With hasty shards."""
+        """An index that does not sync the content of shards."""
 
         class flush_type(Flush):  # noqa: N801
-            """Syncs the directory only."""
+            """A flush that syncs only the directory."""
 
             def write_shard(self, path: Path, rows: Rows) -> None:
-                """Write, rename, sync the name."""
+                """Write and rename the shard, then sync only the directory."""
                 partial = path.with_suffix(".partial")
                 partial.write_bytes(encode(rows, self._config.filter_bits))
                 partial.replace(path)
@@ -264,10 +264,10 @@ class ShardNotSynced(ShardexScenario):
 
 
 class ShardNameNotSynced(ShardexScenario):
-    """A shard's content is synced, and the directory that its name stands in is not.
+    """A shard's content is synced, but its directory is not.
 
-    Every byte is on the platter.  But a rename changes the directory, which needs an fsync of its own, and the one for the manifest is for
-    another directory.  After a power loss the manifest names a file that nobody finds.
+    A rename changes the directory, which needs its own fsync.  Writing the manifest syncs a different directory.  After a power loss, the
+    manifest lists a missing file.
 
     Minimal trigger: 3 actions (add; flush; a power loss).
     """
@@ -275,13 +275,13 @@ class ShardNameNotSynced(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With nameless shards."""
+        """An index that does not sync the shard directory."""
 
         class flush_type(Flush):  # noqa: N801
-            """Syncs the file only."""
+            """A flush that syncs only the file."""
 
             def write_shard(self, path: Path, rows: Rows) -> None:
-                """Write, sync, rename."""
+                """Write, sync and rename the shard, without syncing the directory."""
                 partial = path.with_suffix(".partial")
                 with partial.open("wb") as file:
                     file.write(encode(rows, self._config.filter_bits))
@@ -291,10 +291,10 @@ class ShardNameNotSynced(ShardexScenario):
 
 
 class RemovalsForgotten(ShardexScenario):
-    """The marks of removed postings are in memory and in the log, and not in the manifest.
+    """Removed postings are marked in memory and in the log, but not in the manifest.
 
-    A shard is written anew when much of it was removed, and until then its marks are enough; so nobody missed them in the manifest.  But a
-    flush also ends the log that they could be read from.  After the next restart the removed document is back.
+    A shard is rewritten only when many of its postings are removed.  Until then it depends on the marks.  A flush drops the log records
+    that could restore them, so the removed document returns after a restart.
 
     Minimal trigger: 6 actions (three documents that make a shard; remove one; flush; the process is killed).
     """
@@ -302,21 +302,21 @@ class RemovalsForgotten(ShardexScenario):
     minimal: ClassVar[int] = 6
 
     class index(Shardex):  # noqa: N801
-        """Without the marks."""
+        """An index whose manifest omits removals."""
 
         class flush_type(Flush):  # noqa: N801
-            """Names the shard and its centroid."""
+            """A flush that omits removals from the manifest."""
 
             def entry(self, part: Part, center: Vectors) -> Entry:
-                """All of it counts."""
+                """Return the shard's entry without its bitmap of removed postings."""
                 return super().entry(part._replace(removed=None), center)
 
 
 class DocumentsSortedAlone(ShardexScenario):
-    """The documents of a shard are sorted when it is written, and their vectors are not.
+    """A shard's document ids are sorted when it is written, but its vectors are not.
 
-    Sorted ids can be found by bisection, and compress better.  The vectors are in another column.  As long as documents came in rising
-    order nothing was wrong; afterwards a search finds the right vector and names another document.
+    Sorted ids allow binary search and compress better.  The bug stays hidden while documents arrive in increasing order.  Otherwise a
+    search finds the right vector but returns the wrong document.
 
     Minimal trigger: 3 actions (two documents, the higher first; flush).
     """
@@ -324,19 +324,19 @@ class DocumentsSortedAlone(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With sorted documents."""
+        """An index whose shards have misaligned columns."""
 
         class flush_type(Flush):  # noqa: N801
-            """Sorts one column."""
+            """A flush that sorts every column except the vectors."""
 
             def write_shard(self, path: Path, rows: Rows) -> None:
-                """Documents in order, the rest as it was."""
+                """Sort the rows by document, but leave the vectors in their old order."""
                 order = np.lexsort((rows.documents[:, 1], rows.documents[:, 0]))
                 super().write_shard(path, Rows(rows.documents[order], rows.spans[order], rows.vectors, rows.names[order]))
 
 
 class _Tombstones(Changes):
-    """Remembers which documents were removed, and hides whatever has such an id."""
+    """A variant of `Changes` that remembers removed document ids, and hides new postings with those ids."""
 
     def __init__(self, size: int) -> None:
         super().__init__(size)
@@ -354,10 +354,10 @@ class _Tombstones(Changes):
 
 
 class UpdateStaysRemoved(ShardexScenario):
-    """Removed documents are remembered by their ids, until the index is opened again.
+    """Removed documents are hidden by id until the index is reopened.
 
-    A set of ids is smaller than marks for all their postings.  But who updates a document removes it and adds it again: that is
-    acknowledged, is in the log, and nobody finds it.
+    A set of ids is smaller than a mark for each posting.  But an update removes a document and adds it again.  The new version is
+    acknowledged and logged, but no search finds it.
 
     Minimal trigger: 1 action (replace a document).
     """
@@ -365,15 +365,15 @@ class UpdateStaysRemoved(ShardexScenario):
     minimal: ClassVar[int] = 1
 
     class index(Shardex):  # noqa: N801
-        """With tombstones."""
+        """An index that hides removed documents by id."""
 
         changes_type = _Tombstones
 
 
 class SearchMissesTheLog(ShardexScenario):
-    """An ordinary search looks at shards only; an exact one also at what waits in the log.
+    """An approximate search reads only the shards, and misses postings that are still in the log.
 
-    All tests of what a crash leaves ask for everything, exactly.  Users do not.
+    Crash tests that use only exact searches miss the bug.  Users normally run approximate searches.
 
     Minimal trigger: 2 actions (add; search).
     """
@@ -381,10 +381,10 @@ class SearchMissesTheLog(ShardexScenario):
     minimal: ClassVar[int] = 2
 
     class index(Shardex):  # noqa: N801
-        """Searches what is in order."""
+        """An index whose approximate search skips pending postings."""
 
         def search(self, vector: ArrayLike, k: int = 10, slop: int | None = None, *, exact: bool = False) -> list[Found]:
-            """Without the log, unless it has to be exact."""
+            """Search without the pending postings, unless `exact` is set."""
             view = self._view
             if not exact:
                 self._view = view._replace(pending=Rows.none(self.config.vector_size), removed=None)
@@ -395,10 +395,10 @@ class SearchMissesTheLog(ShardexScenario):
 
 
 class HalfWrittenManifest(ShardexScenario):
-    """If a manifest cannot be written, the old one holds, and the client is told that nothing was changed.
+    """A failed manifest write is always reported as "nothing was changed".
 
-    It stands in two files, and the disk may have had room for the first.  For what is in the log nothing follows from that.  But a
-    transaction that is too large to wait there is only in the new shards: it was refused, and the next start finds it.
+    The manifest has two files, and the first may have been written before the disk filled up.  That is harmless for logged transactions.
+    But a large transaction bypasses the log, so it is reported as failed and then appears after a restart.
 
     Minimal trigger: 3 actions (the disk is full when the first file is in place; add, with more postings than may wait; the process is
     killed).
@@ -407,18 +407,18 @@ class HalfWrittenManifest(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """Believes the error."""
+        """An index that assumes that a failed manifest write had no effect."""
 
-        def may_count(self, manifest: Manifest) -> bool:  # noqa: ARG002  # nobody looks
-            """It was not written."""
+        def may_count(self, manifest: Manifest) -> bool:  # noqa: ARG002  # skipping the check is the bug
+            """Return False without checking the files."""
             return False
 
 
 class RestOfShardDropped(ShardexScenario):
-    """A shard of which little is left is dissolved, and what is left goes with it.
+    """A nearly empty shard is dissolved, and its remaining postings are dropped.
 
-    Nearly all shards that a flush gives up have nothing left, since a document's postings come together and go together.  Where one of
-    another document was among them, nobody removed it, and no file is damaged.
+    Most dissolved shards are completely empty, because a document's postings are added and removed together.  If one still holds a posting
+    of another document, that posting disappears without a removal or a damaged file.
 
     Minimal trigger: 3 actions (two documents that share a shard; replace the larger one).
     """
@@ -426,22 +426,21 @@ class RestOfShardDropped(ShardexScenario):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With clean cuts."""
+        """An index that drops the rest of a dissolved shard."""
 
         class flush_type(Flush):  # noqa: N801
-            """Places nothing anew."""
+            """A flush that drops the rest of a dissolved shard."""
 
-            def rest(self, part: Part) -> Rows:  # noqa: ARG002  # it is as good as empty
-                """Nothing."""
+            def rest(self, part: Part) -> Rows:  # noqa: ARG002  # the shard is assumed to be empty
+                """Return no postings."""
                 return Rows.none(self._config.vector_size)
 
 
 class SpareNotSynced(ShardexScenario):
-    """Segments of the log that are no longer needed get another name, to be used again, and that name is not synced.
+    """Old log segments are renamed for reuse, but the directory is not synced.
 
-    Whoever uses one syncs the directory anyway, a moment after the new content.  If power is lost in that moment, the old segment is
-    back with another one's header, and the index is taken for damaged.  Nothing is missing, so a recovery that gives up what cannot be
-    read hides it.
+    Reusing a segment syncs the directory anyway, just after writing the new header.  If power fails in between, the old segment returns
+    with the wrong header, and the index looks damaged.  No data is lost, so a recovery that drops unreadable data hides the bug.
 
     Minimal trigger: 4 actions (three documents that begin a segment each; a power loss when the third is about to get its name).
     """
@@ -449,7 +448,7 @@ class SpareNotSynced(ShardexScenario):
     minimal: ClassVar[int] = 4
 
     class index(Shardex):  # noqa: N801
-        """With the log that is in a hurry."""
+        """An index whose log does not sync the renaming of spare segments."""
 
         log_type = Unsettled
 
@@ -465,7 +464,7 @@ class NewestSegmentNotMissed(LostFiles):
     minimal: ClassVar[int] = 3
 
     class index(Shardex):  # noqa: N801
-        """With the log that trusts its directory."""
+        """An index whose log ignores its end mark."""
 
         log_type = IgnoresMark
 
@@ -476,9 +475,9 @@ class _ShardsOnly(Verifier):
 
 
 class VerifySkipsTheLog(LostFiles):
-    """Verifying reads the log as far as it can, and checks only the shards.
+    """Verification reads the log as far as it can, and checks only the shards.
 
-    A gap in the middle is still noticed, because the next transaction does not follow.  A lost end is not, and all seems well.
+    A gap in the middle is still detected, because the next transaction is out of sequence.  A lost end of the log goes unnoticed.
 
     Minimal trigger: 3 actions (add; its segment is deleted; the process is killed).
     """
@@ -487,5 +486,5 @@ class VerifySkipsTheLog(LostFiles):
 
     @staticmethod
     def verify(directory: str) -> Verification:
-        """Verify without the findings of the log."""
+        """Verify the index, ignoring any damage in the log."""
         return _ShardsOnly(directory).run()

@@ -1,10 +1,10 @@
-"""Which posting belongs to which shard.  Pure: no files.
+"""Assign postings to shards.  This module does no I/O.
 
-Each shard has a centroid, the direction of the sum of its vectors.  A new posting goes to the nearest one.  A shard that has become too
-large is split in two by clustering.  After a split a posting may be nearer to another shard's centroid, and moves there, which may make
-that one too large; so this goes on for a few rounds.  Whatever happens no shard ends above its size.
+Each shard has a centroid, which is the direction of the sum of its vectors.  A new posting goes to the shard with the nearest centroid.  An
+oversized shard is split in two by clustering.  After a split, postings that are nearer to another centroid move there.  That can overfill
+another shard, so the process repeats for a few rounds.  No shard ever ends above the size limit.
 
-Postings are moved by number and not copied, so placing takes little memory beyond the postings themselves.
+Postings are moved by number and not copied, so placement needs little extra memory.
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ from .postings import Mask, Rows, Vectors
 __all__ = ["arrange", "centroid", "halves"]
 
 ROUNDS = 6
-"""How often postings move after splits."""
+"""Maximum rounds of splitting shards and moving postings."""
 
 STEPS = 8
-"""Steps of the clustering that splits a shard; more change little."""
+"""Maximum iterations of the clustering that splits a shard.  More make little difference."""
 
 SAMPLE = 2**15
-"""Vectors that are clustered at most.  A larger group is split along the direction that a sample of it gives."""
+"""Maximum number of vectors to cluster.  A larger group is split along the direction found for a sample."""
 
 _PRIME = 2_654_435_761
-"""Its multiples are distinct and scattered modulo any smaller number."""
+"""A prime whose multiples are distinct and scattered modulo any smaller number."""
 
 
 def centroid(vectors: Vectors) -> Vectors:
-    """The direction of the sum, of length 1; the first vector where they cancel out."""
+    """Return the normalized sum of `vectors`, or the first vector if they cancel out."""
     total = vectors.sum(axis=0, dtype=np.float64)
     length = float(np.sqrt(total @ total))
     direction: Vectors = (total / length).astype(np.float32) if length > 1e-9 else vectors[0]
@@ -40,9 +40,9 @@ def centroid(vectors: Vectors) -> Vectors:
 
 
 def halves(vectors: Vectors) -> Mask:
-    """Two clusters of at least a quarter of the vectors each; True is the second.
+    """Split vectors into two clusters with at least a quarter of them each.  Return a mask of the second cluster.
 
-    It begins with two vectors that are far apart, the same each time.
+    The clustering is deterministic, and starts from two vectors that are far apart.
     """
     return _cut(vectors @ _find_direction(vectors))
 
@@ -73,10 +73,10 @@ def _cut(leaning: Vectors) -> Mask:
 def arrange(
     centroids: Vectors, load: Callable[[int], Rows], loose: Rows | Sequence[Rows], size: int, touched: Sequence[int] = ()
 ) -> Mapping[int, Rows]:
-    """Place `loose` postings.  Returns the new content of each shard that changes, by number; those from `len(centroids)` on are new.
+    """Assign the `loose` postings to shards, and return the new content of each changed shard by its index.
 
-    `load` gives the present content of a shard, and `touched` are shards that are written anew in any case.  The content of a shard is
-    copied together when it is looked up.
+    Indexes from `len(centroids)` on are new shards.  `load` returns the current content of a shard.  The shards in `touched` are always
+    rewritten.  The returned mapping builds a shard's rows on each look-up.
     """
     placement = _Placement(centroids, load, size, touched)
     placement.place([loose] if isinstance(loose, Rows) else loose)

@@ -1,9 +1,9 @@
-"""Postings in columns, and the form in which transactions stand in the log.
+"""Postings in columnar form, and the encoding of transactions in the log.
 
-A **posting** is a stretch of a document with its vector.  Document, start and length name it: adding the same three again replaces it, so
-that whoever repeats a request that was never answered makes no second one.
+A **posting** is a span of a document together with its vector.  Document, start and length identify it.  Adding the same three again
+replaces the posting, so retrying an unanswered request creates no duplicate.
 
-Vectors are kept with length 1.  A dot product is then the cosine of the angle, and a vector of zeros, which has no direction, is refused.
+Vectors are normalized to length 1, so a dot product is a cosine.  A zero vector has no direction, and is rejected.
 """
 
 from __future__ import annotations
@@ -44,9 +44,14 @@ def check_name(name: str) -> str:
 
 
 class Posting(NamedTuple):
-    """A stretch of a document: its id (128 bits), start and length (32 bits each), and vector.
+    """A span of a document together with its vector.  Document, start and length identify the posting.
 
-    `name` is what the caller calls the document.
+    Attributes:
+        document: The document's id, an unsigned 128-bit integer.
+        start: The start of the span, an unsigned 32-bit integer.
+        length: The length of the span, an unsigned 32-bit integer.
+        vector: A finite, non-zero vector with `Config.vector_size` elements.
+        name: An optional name for the document, which searches return.
     """
 
     document: int
@@ -72,21 +77,21 @@ class Rows:
 
     @classmethod
     def none(cls, size: int) -> Self:
-        """No postings, of vectors with `size` numbers."""
+        """Return an empty table for vectors with `size` elements."""
         return cls.room(0, size)
 
     @classmethod
     def room(cls, count: int, size: int) -> Self:
-        """Columns for `count` postings, all zero."""
+        """Return a zero-filled table for `count` postings."""
         names = np.full(count, "", object)
         return cls(np.zeros((count, 2), np.uint64), np.zeros((count, 2), np.uint32), np.zeros((count, size), np.float32), names)
 
     @classmethod
     def of(cls, postings: Iterable[Posting], size: int) -> Self:
-        """Postings of a caller, checked.
+        """Validate postings and convert them to a table.
 
         Raises:
-            InputError: says which posting cannot be used, and why.
+            InputError: A posting is invalid.  The message gives the reason.
         """
         remaining, step = iter(postings), rows_per_portion(size)
         portions = iter(lambda: [Posting(*posting) for posting in islice(remaining, step)], [])
@@ -133,7 +138,7 @@ class Rows:
 
     @classmethod
     def joined(cls, parts: Sequence[Rows]) -> Self:
-        """All postings of some, in order."""
+        """Concatenate tables, in order."""
         return cls(
             np.concatenate([part.documents for part in parts]),
             np.concatenate([part.spans for part in parts]),
@@ -142,18 +147,18 @@ class Rows:
         )
 
     def take(self, which: Any) -> Rows:
-        """Some of them: a mask, numbers or a slice."""
+        """Return the rows that a mask, an index array or a slice selects."""
         return Rows(self.documents[which], self.spans[which], self.vectors[which], self.names[which])
 
     def keys(self) -> NDArray[np.void]:
-        """What names each posting, as one value that can be compared and sorted."""
+        """Return one sortable key per posting, made of its document, start and length."""
         return keys_of(self.documents, self.spans)
 
     def check_unique(self) -> None:
-        """Refuse postings that are there twice.
+        """Check that no two postings have the same document, start and length.
 
         Raises:
-            InputError: says which.
+            InputError: There is a duplicate.  The message names both postings.
         """
         keys = self.keys()
         keys.sort()  # in place: `np.unique` takes several copies
@@ -168,7 +173,7 @@ class Rows:
 
 
 def keys_of(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray[np.void]:
-    """Document, start and length of each posting as 24 bytes."""
+    """Pack the document, start and length of each posting into a 24-byte key."""
     keys = np.empty((len(documents), 3), ">u8")
     keys[:, :2] = documents
     keys[:, 2] = spans[:, 0].astype(np.uint64) << np.uint64(32) | spans[:, 1]
@@ -176,15 +181,15 @@ def keys_of(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray
 
 
 def document_of(halves: NDArray[np.uint64]) -> int:
-    """A document's id from its two halves."""
+    """Join two 64-bit halves into a document id."""
     return int(halves[0]) << 64 | int(halves[1])
 
 
 def as_documents(documents: Iterable[int]) -> NDArray[np.uint64]:
-    """Ids of documents in two halves each.
+    """Split each document id into two 64-bit halves.
 
     Raises:
-        InputError: one is no whole number of 128 bits.
+        InputError: An id is not an unsigned 128-bit integer.
     """
     halves = []
     for document in documents:
@@ -195,10 +200,10 @@ def as_documents(documents: Iterable[int]) -> NDArray[np.uint64]:
 
 
 def as_vectors(vectors: Any, size: int, *, first: int = 0) -> Vectors:
-    """Vectors of length 1 from what a caller gave, one in each row.  Errors count the vectors from `first`.
+    """Validate vectors and return them normalized, one per row.  Errors count the vectors from `first`.
 
     Raises:
-        InputError: says which vector cannot be used, and why.
+        InputError: A vector is invalid.  The message gives its position and the reason.
     """
     try:
         given = np.asarray(vectors)
@@ -222,13 +227,13 @@ def _normalize(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
     largest = np.abs(numbers).max(axis=1, initial=0)
     if not largest.all():
         raise InputError(f"vector {first + int(np.argmin(largest))} is all zeros: it has no direction, so nothing is near to it")
-    numbers /= largest[:, None]  # so that no square is too large or too small
+    numbers /= largest[:, None]  # avoid overflow and underflow in the squares
     numbers /= np.sqrt(np.einsum("ij,ij->i", numbers, numbers))[:, None]
     return numbers
 
 
 def _misfit(vectors: Any, size: int, first: int) -> str:
-    """Which of some vectors has not `size` numbers."""
+    """Return an error message for the first vector that is not a list of `size` numbers."""
     for row, vector in enumerate(vectors, first):
         try:
             one = np.asarray(vector)
@@ -254,21 +259,21 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, number: int, removed: NDArray[np.uint64], added: Rows) -> Self:
-        """A transaction with this number."""
+        """Build transaction `number`, which removes the documents `removed` and adds the postings `added`."""
         names = tuple(added.names) if added.names.any() else ()
         documents, spans, vectors = added.documents.astype("<u8"), added.spans.astype("<u4"), added.vectors.astype("<f4")
         return cls(1, number, removed.astype("<u8").tobytes(), documents.tobytes(), spans.tobytes(), vectors.tobytes(), names)
 
     def encode(self) -> bytes:
-        """As a record."""
+        """Encode the transaction as a log record."""
         return msgspec.msgpack.encode(self)
 
     @classmethod
     def decode(cls, record: bytes) -> Self:
-        """From a record.
+        """Decode a log record.
 
         Raises:
-            ValueError: it is none, or of a newer version.
+            ValueError: The record is not a transaction, or a newer version wrote it.
         """
         found = msgspec.msgpack.decode(record, type=cls)
         if found.version != 1:
@@ -276,14 +281,14 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True):
         return found
 
     def erased(self) -> NDArray[np.uint64]:
-        """The documents that it removes."""
+        """Return the ids of the documents that the transaction removes."""
         return np.frombuffer(self.removed, "<u8").astype(np.uint64).reshape(-1, 2)
 
     def added(self, size: int) -> Rows:
-        """The postings that it adds.
+        """Return the postings that the transaction adds.  `size` is the vector size.
 
         Raises:
-            ValueError: its columns do not fit together.
+            ValueError: The columns have inconsistent lengths.
         """
         documents = np.frombuffer(self.documents, "<u8").astype(np.uint64).reshape(-1, 2)
         count = len(documents)

@@ -1,9 +1,10 @@
-"""Recovery after a crash, in phases: what happened, what the log has, whether the result is right.
+"""Crash recovery with diagnostics: detect a crash, replay the log, and validate the result.
 
-An index opens by itself after a crash.  This is for those who want to know more, and for damage: `Shardex.open` refuses a damaged index,
-while `recover` gives up what cannot be read, says exactly what that is, and saves the rest.
+`Shardex.open` already recovers from a crash, but rejects a damaged index.  `CrashRecovery.recover` drops the unreadable data, reports
+exactly what was lost, and keeps the rest.
 
-Recovery may be killed at any point and run again.  It changes nothing before it has read everything, and then only what a flush changes.
+Recovery can be killed at any point and run again.  It drops no data before it has read everything, and then does so through an ordinary
+flush.
 """
 
 from __future__ import annotations
@@ -32,14 +33,22 @@ from .verification import Verifier, check_shards
 __all__ = ["CrashRecovery", "RecoveryStatistics"]
 
 LOOK_AT = 32 * 2**20
-"""Bytes of the log that `detect_crash` reads at most, the latest."""
+"""Approximate number of bytes that `detect_crash` reads from the end of the log."""
 
 
 class RecoveryStatistics(msgspec.Struct):
-    """What a recovery did.  `seconds` are per phase; `replayed` and `skipped` count transactions, the latter those that shards had already.
+    """The results of one recovery.
 
-    `lost` is what this recovery gave up.  `torn` is a write that the crash interrupted: nobody was told that it succeeded.
-    `unchecked` says which losses this recovery could not have noticed.
+    Attributes:
+        seconds: The duration of each phase.
+        segments: The number of log segments found.
+        replayed: The number of transactions applied from the log.
+        skipped: The number of logged transactions that the shards already had.
+        lost: The data that this recovery dropped.
+        torn: A description of a write that the crash interrupted, or an empty string.  That write was never reported as durable.
+        completed: Whether the recovery finished.
+        consistent: Whether validation found no problem.
+        unchecked: Descriptions of the losses that this recovery could not have detected.
     """
 
     seconds: dict[str, float] = msgspec.field(default_factory=dict)
@@ -54,9 +63,12 @@ class RecoveryStatistics(msgspec.Struct):
 
 
 class CrashRecovery:
-    """Recovery of the index in a directory.  With `strict` damage is refused.
+    """Recovers an index that may be damaged.  After `recover`, `statistics` holds the results.
 
-    `config` is for an index that does not exist yet, or has lost both files that tell its settings, and has everything in its log.
+    Args:
+        directory: The directory of the index.
+        config: Settings to use if the index does not exist yet, or if only its log is left.
+        strict: Raise `DamageError` instead of dropping damaged data.
     """
 
     index_type = Shardex
@@ -67,15 +79,18 @@ class CrashRecovery:
         self.strict = strict
         self.statistics = RecoveryStatistics()
 
-    # ---- before
+    # ---- detection
 
     def detect_crash(self) -> tuple[str, ...]:
-        """What a crash has left, as sentences; nothing if the index was closed in good order, or is in use.
+        """Look for signs of a crash or damage, without changing anything.
 
-        Cost: reads the manifest and the latest 32 MiB of the log, and changes nothing.
+        Cost: reads the manifests and about the last 32 MiB of the log.
+
+        Returns:
+            A message for each finding.  The tuple is empty if the index is intact and was closed cleanly, or is in use.
 
         Raises:
-            DirectoryError: there is no index, and no log either; or it is of a newer version.
+            DirectoryError: The directory has neither an index nor a log, or a newer version wrote it.
         """
         found = []
         try:
@@ -112,20 +127,26 @@ class CrashRecovery:
             return (f"{self.directory} has a log, but no {FILES[0]}",)
 
     def _only_log(self) -> bool:
-        """Whether the log is all that there is."""
+        """Return whether the directory has a log, but no manifest and no shards."""
         missing = not any((self.directory / name).exists() for name in FILES)
         return missing and bool(find_segments(self.directory / LOG)) and not any((self.directory / SHARDS).glob("*.shard"))
 
     # ---- recovery
 
     def recover(self, progress: Progress | None = None) -> Shardex:
-        """Recover the index, and open it; with a `config`, make one where there is none.  `statistics` tell what was done.
+        """Recover the index.  If there is none and `config` was given, create one.
+
+        Args:
+            progress: Called with (phase, done, total).
+
+        Returns:
+            The index, open for writing.
 
         Raises:
-            BusyError: another process uses or recovers it.
-            DirectoryError: there is none, or the directory cannot be used.
-            DamageError: it is damaged, and `strict`; or nothing can be saved.
-            UnknownOutcomeError: the disk fails; try again.
+            BusyError: Another process is writing to the index or recovering it.
+            DirectoryError: There is no index, or the directory cannot be used.
+            DamageError: The index is damaged and `strict` is set, or nothing can be saved.
+            UnknownOutcomeError: The disk failed.  Try again.
         """
         done = self.statistics = RecoveryStatistics()
         if self.config is not None and self._is_new():
@@ -153,7 +174,7 @@ class CrashRecovery:
         return index
 
     def _flush(self, index: Shardex) -> None:
-        """Move what was replayed to shards.  On a full disk it stays in the log, and the index can be read nevertheless."""
+        """Flush the replayed transactions.  On a full disk they stay in the log, and the index is still readable."""
         try:
             index.flush()
         except UnknownOutcomeError:
@@ -162,11 +183,11 @@ class CrashRecovery:
             return
 
     def _is_new(self) -> bool:
-        """Whether there is nothing yet, or no more than a crash has left of creating the index."""
+        """Return whether the directory has no manifest, log or shard, as before or early in the creation of an index."""
         return not any((self.directory / name).exists() for name in (*FILES, LOG)) and not any((self.directory / SHARDS).glob("*.shard"))
 
     def _restore_manifest(self) -> None:
-        """Begin anew where the log is all that is left: it has everything then."""
+        """Create an empty manifest if only the log is left, so that the whole log is replayed."""
         if self._only_log() and not self.strict:
             if self.config is None:
                 raise DirectoryError(f"{self.directory} has a log, but no {FILES[0]}: say with which settings the index was created")
@@ -190,13 +211,16 @@ class CrashRecovery:
         finally:
             self.statistics.seconds[phase] = perf_counter() - began
 
-    # ---- afterwards
+    # ---- validation
 
     def validate_consistency(self, index: Shardex, progress: Progress | None = None) -> tuple[str, ...]:
-        """What is wrong with an open index, as sentences; nothing if all is well.
+        """Read every file of an open index again, and check that they are consistent.
 
-        Every file is read again.  Each shard must have the postings that its filter and centroid speak of, no posting may be there twice,
-        and the last transaction must be that of the log.  What was lost and reported is no inconsistency.
+        Each shard must match its filter and centroid, no posting may appear twice, and the log must match the manifest.  Losses that were
+        already reported do not count.
+
+        Returns:
+            A message for each problem, or an empty tuple.
         """
         try:
             log = Verifier(self.directory).check_log(index.manifest)[0]
@@ -205,7 +229,7 @@ class CrashRecovery:
         return (*log, *self._inconsistencies(index, progress, again=True))
 
     def _inconsistencies(self, index: Shardex, progress: Progress | None, *, again: bool) -> tuple[str, ...]:
-        """The same.  Without `again`, files that the recovery has just read whole, and kept in memory, are not read a second time."""
+        """Return the problems in the manifests and shards.  Unless `again` is set, do not reread shards that are fully in memory."""
         found = [*read_manifest(self.directory)[1], *check_shards(index.view, index.config, progress, again=again)]
         if index.transactions < index.manifest.applied:
             found.append(f"the last transaction is {index.transactions}, but shards have {index.manifest.applied}")

@@ -1,6 +1,6 @@
-"""From the files of an index to its present state: the shards of the manifest, and the transactions that they lack.
+"""Rebuild the current state of an index from the manifest's shards and the later transactions in the log.
 
-Nothing is written but copies of damaged files, so a replay can be interrupted and repeated as often as one likes.
+A replay writes only copies of damaged files, so it can be interrupted and repeated safely.
 """
 
 from __future__ import annotations
@@ -25,18 +25,22 @@ from .shard import Shard
 __all__ = ["DAMAGED", "LOG", "SHARDS", "Progress", "Replay"]
 
 Progress = Callable[[str, int, int], None]
-"""Is told a phase, how much of it is done, and how much there is."""
+"""A progress callback that receives a phase name, the amount done, and the total."""
 
 SHARDS, DAMAGED = "shards", "damaged"
 """Folders of an index."""
 
 
 class Replay:
-    """One replay.  `view` is the state so far, `number` its last transaction, `lost` what was given up, now or earlier.
+    """One replay of the log.  If `strict` is set, damage raises `DamageError`.
 
-    `given_up` is the part of `lost` that this replay found.
+    Each rule is a small method, so that a planted bug can override it.
 
-    With `strict` damage is refused.  Each rule is a small method: planted bugs override one.
+    Attributes:
+        view: The state so far.
+        number: The last transaction in `view`.
+        lost: All data dropped by this or earlier recoveries.
+        given_up: The part of `lost` that this replay found.
     """
 
     def __init__(self, directory: Path, manifest: Manifest, changes: Changes, *, strict: bool, progress: Progress | None = None) -> None:
@@ -54,7 +58,7 @@ class Replay:
         self.view = self._first_view(directory / SHARDS)
 
     def _first_view(self, folder: Path) -> View:
-        """What the shards have."""
+        """Return the view of the manifest's shards, before any transaction is replayed."""
         size = self._manifest.config.vector_size
         parts, centroids = [], []
         for entry in self._manifest.shards:
@@ -67,7 +71,7 @@ class Replay:
     # ---- shards
 
     def drop_damaged(self) -> None:
-        """Read all shards, and leave out those that are damaged.  Small ones stay in memory."""
+        """Read all shards, and drop the damaged ones from the view.  Small shards stay in memory."""
         kept, parts = [], []
         for number, part in enumerate(self.view.parts):
             path = part.shard.path
@@ -84,7 +88,7 @@ class Replay:
         self.view = View.of(tuple(parts), self.view.centroids[kept])
 
     def _keep(self, path: Path) -> None:
-        """Copy a damaged file, for people who know more about it."""
+        """Copy a damaged file to the folder `damaged` for later inspection.  Ignore errors."""
         with suppress(OSError):
             make_directory(self._damaged)
             replace_ordinary(self._damaged / path.name, read_file(path))
@@ -92,10 +96,10 @@ class Replay:
     # ---- the log
 
     def check(self, report: Report) -> list[Lost]:
-        """Note the transactions that a log with this report has lost, and return them.
+        """Record and return the transactions that are lost according to the log's report.
 
         Raises:
-            DamageError: the log is damaged, and `strict`.
+            DamageError: The log is damaged and `strict` is set.
         """
         damaged = find_damage(self._log.parent, self._manifest, report)
         if damaged and self._strict:
@@ -106,10 +110,10 @@ class Replay:
         return losses
 
     def run(self, log: SegmentedLog) -> None:
-        """Take in a log that was just opened.
+        """Check and replay a log that was just opened.
 
         Raises:
-            DamageError: transactions are missing, and `strict`.
+            DamageError: Transactions are missing and `strict` is set.
         """
         self.check(log.report)
         first = self._manifest.sequence
@@ -139,16 +143,16 @@ class Replay:
                 self._progress("replay", self.replayed, total)
 
     def is_new(self, transaction: Transaction) -> bool:
-        """Whether the shards lack what it did."""
+        """Return whether the shards lack this transaction."""
         return transaction.number > self._manifest.applied
 
     def follows(self, transaction: Transaction) -> bool:
-        """Whether it is the next one."""
+        """Return whether this transaction is the next in sequence."""
         return transaction.number == self.number + 1
 
     def _senseless(self, sequence: int, error: ValueError) -> None:
-        """A record is whole, but no transaction that fits."""
-        if sequence >= self._manifest.sequence:  # else the shards have what it did
+        """Handle a record that has a valid checksum, but cannot be decoded or is out of sequence."""
+        if sequence >= self._manifest.sequence:  # earlier records are already in the shards
             why = f"record {sequence} is whole, but makes no sense: {error}"
             if self._strict:
                 raise DamageError(f"{self._log}: {why}; `shardex recover` saves the rest") from error
@@ -156,7 +160,7 @@ class Replay:
             self._give_up(Lost(number, number, 0, str(self._log), why))
 
     def _give_up(self, lost: Lost) -> None:
-        """Note lost transactions.  If an interrupted recovery has noted them already, its entry is reported again."""
+        """Record lost transactions.  If an interrupted recovery already recorded them, report its entry again."""
         known = next((other for other in self.lost if other.first == lost.first), None)
         if known is None:
             self.lost.append(lost)

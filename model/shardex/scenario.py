@@ -1,12 +1,15 @@
-"""Shardex as a scenario: clients add, remove and search while the index is killed, loses power, and finds its disk full.
+"""The Shardex scenario: clients add, remove and search while the index suffers kills, power losses and full disks.
 
-The index is the ordinary one, on the host's own disk.  Shards, segments and the room for pending postings are tiny, so that a run of a
-few operations splits shards, begins segments and flushes.  Schedules choose among a few sizes, since no single one shows everything: if
-few postings may wait, a transaction goes straight to shards, and only larger shards are dissolved before they are empty.  They also choose
-whether the index is recovered after a crash or just opened, as most programs do.
+The host runs the real index on its simulated disk.  Shards, segments and the limit on pending postings are tiny, so that a few operations
+cause shard splits, new segments and flushes.
 
-A document has as many postings as `add` says, which start at 0, 1, ...; those of a later version, which replaces it, start elsewhere.
-Their vectors are hashes of what they are called.  A search asks for all postings, with the vector of document `probe`; it returns a `Look`.
+Schedules choose among several sizes, because no single size exposes every bug.  With a low pending limit, transactions bypass the log.
+Only larger shards are dissolved before they are empty.  Schedules also choose whether the host runs a full recovery after a crash or just
+opens the index, as most programs do.
+
+The postings of a new document start at 0, 1, and so on.  Those of a replacement start at an offset that encodes its version.  Each vector
+is a hash of the posting's document and start.  A search requests all postings, with the vector of document `probe` as its query, and
+returns a `Look`.
 """
 
 from __future__ import annotations
@@ -61,11 +64,11 @@ SIZES: Mapping[str, Sequence[Value]] = {"shard_size": (6, 16), "pending": (5, 2)
 PROBES = (1, 2, 3)
 EVERYTHING = 10_000
 PADDING = 800
-"""Makes names so long that segments of the log are full after a few transactions."""
+"""The length to which names are padded, so that a few transactions fill a log segment."""
 
 
 def server(index_type: type[Shardex] | None, verify: Callable[[str], Verification | None] = lambda _: None) -> Program:
-    """The program of a host that has an index, and carries out what clients ask for.  It runs `verify` before each opening."""
+    """Return the program of a host that serves requests from an index.  The host runs `verify` before each opening."""
 
     async def program(host: Host) -> None:
         requests = Requests()
@@ -75,16 +78,16 @@ def server(index_type: type[Shardex] | None, verify: Callable[[str], Verificatio
             try:
                 observe_verification(host, verify)
                 index = opened(host, index_type, plainly=plainly)
-            except (DirectoryError, StorageError) as error:  # its disk is full, or fails
+            except (DirectoryError, StorageError) as error:  # the disk is full or failing
                 host.observe(refused=str(error))
                 await trio.sleep(0.05)
                 continue
-            except DamageError as error:  # not even a part can be saved
+            except DamageError as error:  # nothing can be saved
                 host.observe(lost=((1, 0, 0),), refused=str(error))
                 await trio.sleep_forever()
             host.observe(phase="idle")
             damaged = await serve(host, index, requests)
-            plainly = plainly and not damaged  # opening it does not look into shards, so it would be damaged again
+            plainly = plainly and not damaged  # a plain open does not check shards, so it would hit the same damage again
 
     return program
 
@@ -97,8 +100,8 @@ def observe_verification(host: Host, verify: Callable[[str], Verification | None
 
 
 def opened(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
-    """Recover the index, or make one.  `plainly` it is recovered only if it cannot be opened."""
-    from .recovery import CrashRecovery  # noqa: PLC0415  # needs numpy, without which the scenario can be listed
+    """Recover or create the index, and return it.  With `plainly`, try a plain open first."""
+    from .recovery import CrashRecovery  # noqa: PLC0415  # needs numpy, and listing the scenario must not
 
     sizes = {name: host.settings[name] for name in SIZES if name in host.settings}
     recovery = CrashRecovery("index", msgspec.structs.replace(SETTINGS, **sizes))
@@ -108,7 +111,7 @@ def opened(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Sh
     if plainly:
         try:
             index = recovery.index_type.open("index", progress=progress)
-        except DirectoryError:  # there is none yet, or the disk is full
+        except DirectoryError:  # there is no index yet, or the disk is full
             pass
         except DamageError as error:
             refused = (str(error),)
@@ -128,16 +131,16 @@ def observe_opening(host: Host, index: Shardex, wrong: tuple[str, ...]) -> None:
 
 
 def told(host: Host, phase: str, done: int, total: int) -> None:
-    """Tell when new shards are written and the manifest is next, so that faults can strike in that short time."""
+    """Observe the phase `publish` once the new shards are written, so that faults can target the short time before the manifest is."""
     if phase == "write shards" and done == total:
         host.observe(phase="publish")
 
 
 class Requests:
-    """Tells requests that the network delivers twice, of which only the first copy is answered.
+    """A filter for duplicate requests, so that the server executes only the first copy.
 
-    Else the second might find no space for what the first has written, and a client be told that nothing was changed.  What came before the
-    process began is forgotten, so requests from that time are not answered, as if their connection were gone.
+    Otherwise a duplicate could fail on a full disk, and the client would get an error although the first copy succeeded.  A restart loses
+    this state.  Requests sent before the restart are therefore ignored, as if their connection had closed.
     """
 
     def __init__(self) -> None:
@@ -145,14 +148,14 @@ class Requests:
         self._seen: set[tuple[str, float, Value]] = set()
 
     def is_new(self, sender: str, sent: float, request: Value) -> bool:
-        """Whether to carry out a request that was sent then (wall clock, seconds)."""
+        """Record a request and return whether to execute it.  `sent` is its wall-clock time in seconds."""
         new = sent >= self._began and (sender, sent, request) not in self._seen
         self._seen.add((sender, sent, request))
         return new
 
 
 async def serve(host: Host, index: Shardex, requests: Requests) -> bool:
-    """Answer requests until the index has to be opened again; returns whether that is because a file is damaged."""
+    """Serve requests until the index must be reopened.  Return True if the reason is a damaged file."""
     while True:
         message = await host.receive()
         match message.body:
@@ -165,7 +168,7 @@ async def serve(host: Host, index: Shardex, requests: Requests) -> bool:
             reply = answer(index, request)
         except (UnknownOutcomeError, DamageError) as error:
             message.reply(("unknown", str(error)))
-            with suppress(StorageError):  # what was not synced may be lost
+            with suppress(StorageError):  # unsynced transactions may be lost
                 index.close()
             return isinstance(error, DamageError)
         except StorageError as error:
@@ -175,7 +178,7 @@ async def serve(host: Host, index: Shardex, requests: Requests) -> bool:
 
 
 def answer(index: Shardex, request: Value) -> Value:
-    """Carry out one request."""
+    """Execute one request and return the reply."""
     from .postings import Posting  # noqa: PLC0415
 
     match request:
@@ -199,7 +202,10 @@ def answer(index: Shardex, request: Value) -> Value:
 
 
 def look(index: Shardex, probe: int, *, exact: bool) -> Value:
-    """All postings, best first; see `invariants.Look`.  An ordinary search finds all, too, as it is asked for more than there are."""
+    """Search for all postings, and return the fields of an `invariants.Look`.
+
+    An approximate search also returns every posting, because `k` exceeds their number.
+    """
     hits = index.search(vector_of(probe, 0), EVERYTHING, exact=exact)
     return probe, tuple((hit.document, hit.start) for hit in hits), tuple(round(hit.score, 5) for hit in hits)
 
@@ -213,7 +219,7 @@ class ShardexScenario(Scenario):
 
     name = "shardex"
     index: ClassVar[type[Shardex] | None] = None
-    """Another type of index than the ordinary one."""
+    """A subclass of `Shardex` to run, or None for `Shardex` itself."""
     tolerates = 1
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {"plainly": (False, True), **SIZES}
     faults = faults.kills() | faults.power_losses() | faults.full_disks() | faults.fsync_errors()
@@ -256,7 +262,7 @@ class ShardexScenario(Scenario):
 
     def __init__(self) -> None:
         try:
-            import_module(".recovery", __package__)  # not by the first host that needs it: loading numpy changes the environment
+            import_module(".recovery", __package__)  # import outside any host, because loading numpy changes the environment
         except ModuleNotFoundError as error:
             raise ScenarioError(f"the scenario shardex needs {error.name}: pip install 'killpoint[shardex]'") from error
 
@@ -271,47 +277,47 @@ class ShardexScenario(Scenario):
 
     @operation(document=unique, count=(1, 2, 3), weight=5.0)
     async def add(self, client: Client, document: int, count: int) -> Value:
-        """Add a document; the number of the transaction."""
+        """Add a document with `count` postings, and return the transaction number."""
         return await ask(client, ("add", document, count, 0))
 
     @operation(document=unique, count=(1, 2, 3), weight=1.0)
     async def add_unsynced(self, client: Client, document: int, count: int) -> Value:
-        """Add a document that a crash may take back until something is synced; the number of the transaction."""
+        """Add a document without syncing, and return the transaction number.  A crash may undo it until the next sync."""
         return await ask(client, ("add_unsynced", document, count, 0))
 
     @operation(weight=0.3)
     async def sync(self, client: Client) -> Value:
-        """Make everything durable."""
+        """Make all earlier transactions durable."""
         return await ask(client, ("sync",))
 
     @operation(document=range(1, 16), version=unique, count=(1, 2, 3), weight=1.0)
     async def replace(self, client: Client, document: int, version: int, count: int) -> Value:
-        """Give a document other postings instead of those that it has, if any; the number of the transaction."""
+        """Replace any postings of a document with a new version, and return the transaction number."""
         return await ask(client, ("add", document, count, version))
 
     @operation(document=range(1, 16), weight=2.0)
     async def remove(self, client: Client, document: int) -> Value:
-        """Remove a document; how many postings it had."""
+        """Remove a document, and return the number of postings removed."""
         return await ask(client, ("remove", document))
 
     @operation(probe=PROBES, weight=2.0)
     async def search(self, client: Client, probe: int) -> Value:
-        """Search for everything."""
+        """Search for all postings."""
         return await ask(client, ("search", probe))
 
     @operation(weight=0.5)
     async def flush(self, client: Client) -> Value:
-        """Move everything from the log to shards."""
+        """Move all pending transactions from the log to shards."""
         return await ask(client, ("flush",))
 
     @operation(final=True, timeout=5.0)
     async def audit(self, client: Client) -> Value:
-        """The number of the last transaction, and a look for each probe."""
+        """Return the number of the last transaction, and the result of an exact search for each probe."""
         return await ask(client, ("audit",))
 
 
 async def ask(client: Client, request: Sequence[Value]) -> Value:
-    """Have the server do something.  What changes nothing is asked for again if the index had to be recovered meanwhile."""
+    """Send a request to the server and return its result.  Retry a search or audit if the index had to be reopened."""
     while True:
         reply = await client.request(SERVER, (time.time(), tuple(request)), timeout=1.0)
         if request[0] not in ("search", "audit") or not isinstance(reply, tuple) or reply[0] != "unknown":
@@ -326,7 +332,7 @@ async def ask(client: Client, request: Sequence[Value]) -> Value:
 
 
 class RottingDisk(ShardexScenario):
-    """The same on a disk whose bits flip.  A single host can lose data then; what it owes is to say so."""
+    """Shardex on a disk with bit rot.  A single host may lose data, but must report the loss."""
 
     faults = ShardexScenario.faults | faults.bit_rot()
     properties = (NoDuplicates(found), GapsAreReported())
@@ -334,7 +340,7 @@ class RottingDisk(ShardexScenario):
 
 
 class LostFiles(ShardexScenario):
-    """The same with files that are cut or deleted.  The index is verified before each opening, and every loss must be reported."""
+    """Shardex with truncated or deleted files.  The index is verified before each opening, and every loss must be reported."""
 
     faults = ShardexScenario.faults | faults.truncated_files() | missing_files()
     properties = (VerifyIsRight(), FilesIntact(), GapsAreReported(), AcknowledgedIsFound(), NoDuplicates(found))
@@ -349,6 +355,6 @@ class LostFiles(ShardexScenario):
 
 
 class PlainlyOpened(ShardexScenario):
-    """The same for a program that opens its index after a crash, as most do, and never recovers it: what that would mend, stops it."""
+    """Shardex in a program that just opens its index after a crash, as most do.  An index that needs a full recovery is a failure."""
 
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {"plainly": (True,), **SIZES}

@@ -1,7 +1,7 @@
-"""What a search sees, and the search itself.  Pure but for shards that are read when they are needed.
+"""Views of an index, and nearest-neighbour search on them.  The only I/O is the lazy loading of shards.
 
-A **view** is an index at one moment and never changes.  The writer makes another one and puts it in place of the old one in a single
-assignment; so readers in other threads never wait, and never see half a transaction.
+A **view** is an immutable snapshot of an index.  The writer builds a new view and installs it with a single assignment.  Readers in other
+threads therefore never wait, and never see half a transaction.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ from .shard import Shard
 __all__ = ["Found", "Part", "View", "search_view"]
 
 PORTIONS = 8
-"""In how many steps an approximate search looks at what it may look at."""
+"""The first step of an approximate search covers this fraction (1/N) of the `slop` budget.  Each later step doubles the total."""
 
 ALIKE = 0.5
-"""Cells are about as near as the nearest one if their cosine is more than this part of its."""
+"""A cell counts as about as near as the nearest cell if its cosine exceeds this fraction of the nearest cell's."""
 
 REMOVED = -3
-"""The score of a posting that was removed: no cosine is that low."""
+"""The score given to removed postings.  It is below every cosine."""
 
 AT_ONCE = 256
-"""Vectors whose products are computed by one thread."""
+"""Vectors per matrix product, few enough that numpy uses a single thread."""
 
 
 class Found(NamedTuple):
-    """A posting that was found.  `score` is the cosine of the angle between its vector and the one asked for: 1 is the same direction."""
+    """One search result.  `score` is the cosine between the posting's vector and the query, where 1 means the same direction."""
 
     document: int
     start: int
@@ -41,61 +41,61 @@ class Found(NamedTuple):
 
 
 class Part(NamedTuple):
-    """A shard, and which of its postings were removed since it was written; None for none."""
+    """A shard, with a mask of the postings that were removed since it was written.  The mask is None if there are none."""
 
     shard: Shard
     removed: Mask | None = None
 
     @property
     def alive(self) -> int:
-        """How many postings are left."""
+        """The number of postings that were not removed."""
         return len(self.shard) - (0 if self.removed is None else int(np.count_nonzero(self.removed)))
 
     def documents(self) -> NDArray[np.uint64]:
-        """The document of each that is left."""
+        """Return the document id of each remaining posting."""
         return self.shard.documents if self.removed is None else self.shard.documents[~self.removed]
 
     def rows(self) -> Rows:
-        """Those that are left."""
+        """Return the remaining postings."""
         rows = self.shard.rows()
         return rows if self.removed is None else rows.take(~self.removed)
 
 
 class View(NamedTuple):
-    """An index at one moment: its shards with their centroids and cells, and the postings that are in the log only."""
+    """An immutable snapshot of an index: its shards with their centroids and cells, and the pending postings from the log."""
 
     parts: tuple[Part, ...]
     centroids: Vectors
     cells: CellTable
     pending: Rows
     removed: Mask | None = None
-    """Which of `pending` were removed."""
+    """A mask of the removed postings in `pending`."""
 
     @classmethod
     def of(cls, parts: tuple[Part, ...], centroids: Vectors) -> View:
-        """These shards, and nothing else."""
+        """Return a view of these shards, without pending postings."""
         return cls(parts, centroids, CellTable([part.shard for part in parts]), Rows.none(centroids.shape[1]))
 
     @property
     def waiting(self) -> int:
-        """How many postings are in the log only."""
+        """The number of live postings that are only in the log."""
         return len(self.pending) - (0 if self.removed is None else int(np.count_nonzero(self.removed)))
 
     @property
     def size(self) -> int:
-        """How many postings there are."""
+        """The total number of live postings."""
         return self.waiting + sum(part.alive for part in self.parts)
 
     def fresh(self) -> Rows:
-        """The postings that are in the log only."""
+        """Return the live postings that are only in the log."""
         return self.pending if self.removed is None else self.pending.take(~self.removed)
 
 
 def cosines(vectors: Vectors, vector: Vectors) -> NDArray[np.float32]:
-    """The products of many vectors with one, a few at a time.
+    """Return the dot product of each of `vectors` with `vector`, computed in small batches.
 
-    Numpy's library gives larger products to several threads, which wait for each other: on a machine that has other things to do that takes
-    a time slice instead of a fraction of a millisecond.
+    numpy splits larger products across threads that wait for each other.  On a busy machine, that takes a whole time slice instead of a
+    fraction of a millisecond.
     """
     scores = np.empty(len(vectors), np.float32)
     for start in range(0, len(vectors), AT_ONCE):
@@ -104,7 +104,7 @@ def cosines(vectors: Vectors, vector: Vectors) -> NDArray[np.float32]:
 
 
 class _Best:
-    """The best `k` postings so far, and all that are as good as the last of them."""
+    """The best `k` postings so far, plus any that tie with the last of them."""
 
     def __init__(self, k: int) -> None:
         self._k = k
@@ -114,7 +114,7 @@ class _Best:
         self._numbers = np.empty(0, np.int64)
 
     def look(self, owner: int, rows: Shard | Rows, removed: Mask | None, vector: Vectors) -> None:
-        """Compare with all postings of one shard; of the log for -1."""
+        """Score all postings of shard number `owner`, and keep the best.  The pending postings have the owner -1."""
         scores = cosines(rows.vectors, vector)
         if removed is not None:
             scores[removed] = REMOVED
@@ -122,11 +122,11 @@ class _Best:
         self.keep(scores[good], np.full(len(good), owner), good)
 
     def worth(self, scores: NDArray[np.float32]) -> NDArray[np.intp]:
-        """Which of these scores are as good as those that there are."""
+        """Return the indexes of the scores that reach the current threshold."""
         return np.flatnonzero(scores >= self._least)
 
     def keep(self, scores: NDArray[np.float32], owners: NDArray[np.int64], numbers: NDArray[np.int64]) -> bool:
-        """Take in postings.  Returns whether any of them is among the best."""
+        """Merge candidates into the best postings, and return whether any candidate was kept."""
         before = len(self._scores)
         scores = np.concatenate([self._scores, scores])
         if len(scores) > self._k:
@@ -139,11 +139,11 @@ class _Best:
 
     @property
     def full(self) -> bool:
-        """Whether there are `k`."""
+        """Whether at least `k` postings were found."""
         return len(self._scores) >= self._k
 
     def named(self, view: View) -> list[Found]:
-        """What they are, best first."""
+        """Return the best `k` postings as results, best first."""
         found = []
         for owner, number, score in zip(self._owners.tolist(), self._numbers.tolist(), self._scores.tolist(), strict=True):
             rows = view.pending if owner < 0 else view.parts[owner].shard
@@ -154,11 +154,11 @@ class _Best:
 
 
 def search_view(view: View, vector: Vectors, k: int, slop: int | None) -> list[Found]:
-    """The `k` postings nearest to a vector of length 1, best first.  Of equals the smaller document comes first.
+    """Return the `k` postings nearest to a unit vector, best first.  Ties go to the smaller document id.
 
-    It looks at the nearest cells, at twice as many each time, until the last half has brought nothing better.  Where the cells ahead are
-    about as near as the nearest one that says little; so it goes on at least until it has compared with as many postings as `slop` shards
-    have on average.  None compares with all.  What is in the log only is always looked at.
+    The search scans the nearest cells, and doubles the amount until a step finds nothing better.  That test is weak if the next cells are
+    about as near as the nearest one.  In that case the search covers at least as many postings as `slop` average shards hold.  If `slop` is
+    None, it scans everything.  Pending postings are always scanned.
     """
     best = _Best(k)
     best.look(-1, view.pending, view.removed, vector)
@@ -171,7 +171,7 @@ def search_view(view: View, vector: Vectors, k: int, slop: int | None) -> list[F
 
 
 def _look_at_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
-    """Look at the nearest cells, until it is enough."""
+    """Scan cells from the nearest on, until the stopping rule of `search_view` is met."""
     cells = view.cells.columns
     near = cosines(cells.centers, vector)
     order = np.argsort(-near, kind="stable")
@@ -189,7 +189,7 @@ def _look_at_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
 
 
 def _look_at(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.intp], best: _Best) -> bool:
-    """Look at these cells.  Returns whether that has brought anything better."""
+    """Scan the `chosen` cells, and return whether any of their postings is among the best."""
     owners, firsts, sizes = cells.owners[chosen], cells.firsts[chosen], cells.sizes[chosen]
     ends = np.cumsum(sizes)
     scores = np.empty(int(ends[-1]), np.float32)

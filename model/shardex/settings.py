@@ -19,15 +19,18 @@ MOST = {
 
 
 class Config(msgspec.Struct, frozen=True, kw_only=True):
-    """Settings of an index.
+    """The settings of an index, which are fixed when it is created.
 
-    `vector_size`: numbers in a vector.  `shard_size`: postings that a shard holds at most.  `segment_size`: bytes of a segment of the
-    log.  `pending`: postings that may wait in the log before they are moved to shards.  `slop`: as many postings
-    as so many shards have are what a search looks at.
-    `filter_bits`: bits of a shard's filter for each document; with 10 about one look-up in 100 is in vain.
+    Attributes:
+        vector_size: The number of elements in a vector.
+        shard_size: The maximum number of postings in a shard.
+        segment_size: The size of a log segment in bytes.
+        pending: The number of postings in the log that triggers a flush to shards.
+        slop: The default search effort, in shards' worth of postings.
+        filter_bits: Bloom filter bits per document.  With 10, about 1 look-up in 100 is a false positive.
 
     Raises:
-        InputError: a number is out of range.
+        InputError: A value is out of range.
     """
 
     vector_size: int = 384

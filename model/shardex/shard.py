@@ -1,12 +1,13 @@
-"""The file of a shard: postings in columns, never changed once it has its name.
+"""The shard file, which stores postings in columns and is never modified.
 
 ::
 
-    head        magic "KSHARD", version (u16); CRC-32 of the rest of the head (u32); count, vector size (u32);
-                bytes and CRC-32 (u64, u32) of each section
-    sections    filter, documents, spans, names (msgpack); starts, centers and checksums of cells; vectors, cell by cell
+    head        magic "KSHARD", version (u16), CRC-32 of the rest of the head (u32), count and vector size (u32 each),
+                then the size and CRC-32 (u64, u32) of each section
+    sections    filter, documents, spans, names (msgpack), the cells' starts, centers and checksums, and the vectors by cell
 
-Each section is read when it is asked for, and checked then: a search reads the vectors of cells that it looks at, a removal documents.
+Each section is read and checked on first use.  A search reads the vectors of only the cells that it scans.  A removal reads only filters
+and document ids.
 """
 
 from __future__ import annotations
@@ -38,20 +39,20 @@ _SIZES = struct.Struct("<II" + "QI" * len(SECTIONS))
 HEAD = _START.size + _SIZES.size
 
 SMALL = 2**13
-"""Bytes of vectors up to which a file is read at once: opening it for each section takes longer."""
+"""A shard with at most this many bytes of vectors is read whole, which is faster than opening it for each section."""
 
 
 def write_shard(path: Path, rows: Rows, filter_bits: int) -> None:
-    """Write a shard, durable.
+    """Write a shard file atomically and durably.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: The file cannot be written.
     """
     replace_ordinary(path, encode(rows, filter_bits))
 
 
 def encode(rows: Rows, filter_bits: int) -> bytes:
-    """The content of a shard's file."""
+    """Return the content of a shard file for `rows`."""
     order, starts, centers = into_cells(rows.vectors)
     rows = rows.take(order)
     vectors = rows.vectors.astype("<f4")
@@ -72,7 +73,10 @@ def encode(rows: Rows, filter_bits: int) -> bytes:
 
 
 class Shard:
-    """A shard's file.  What was read stays in memory.  Threads may read at once: at worst both read the same section."""
+    """A shard file whose sections are loaded on first use and then cached.
+
+    Threads may read concurrently.  At worst, two of them load the same section.
+    """
 
     def __init__(self, path: Path, count: int, size: int) -> None:
         self.path = path
@@ -82,29 +86,29 @@ class Shard:
         self._columns: dict[str, NDArray[np.generic]] = {}
         self._cells: dict[int, Vectors] = {}
         self._whole: NDArray[np.uint8] | None = None
-        """The whole file, once something of it was needed, if it is small."""
+        """The content of a small file, cached after the first read."""
 
     def __len__(self) -> int:
         return self.count
 
     @property
     def small(self) -> bool:
-        """Whether it is read at once."""
+        """Whether the file is small enough to be read whole."""
         return 4 * self._size * self.count <= SMALL
 
     @property
     def known(self) -> bool:
-        """Whether all of it is in memory."""
+        """Whether all sections are in memory."""
         return self._columns.keys() >= set(SECTIONS)
 
     @property
     def filter(self) -> NDArray[np.uint8]:
-        """Which documents it may hold."""
+        """The Bloom filter of the shard's documents."""
         return self._column("filter", "u1", 0).view(np.uint8)
 
     @property
     def documents(self) -> NDArray[np.uint64]:
-        """Ids, in two halves each."""
+        """The document id of each posting, as two 64-bit halves."""
         return self._column("documents", "<u8", 2).view(np.uint64)
 
     @property
@@ -114,26 +118,26 @@ class Shard:
 
     @property
     def starts(self) -> NDArray[np.uint32]:
-        """The first posting of each cell, and the number of all."""
+        """The index of each cell's first posting, followed by the total count."""
         return self._column("starts", "<u4", 0).view(np.uint32)
 
     @property
     def centers(self) -> Vectors:
-        """The direction of each cell."""
+        """The center of each cell, as a unit vector."""
         return self._column("centers", "<f4", self._size).view(np.float32)
 
     @property
     def vectors(self) -> Vectors:
-        """One vector in each row."""
+        """The vector of each posting, one per row."""
         return self._column("vectors", "<f4", self._size).view(np.float32)
 
     @property
     def checksums(self) -> NDArray[np.uint32]:
-        """One for the vectors of each cell."""
+        """The CRC-32 of each cell's vectors."""
         return self._column("checksums", "<u4", 0).view(np.uint32)
 
     def cell(self, number: int) -> Vectors:
-        """The vectors of one cell.  No others are read."""
+        """Return the vectors of one cell, without loading those of other cells."""
         found = self._cells.get(number)
         if found is None:
             first, last = self.starts[number : number + 2].tolist()
@@ -147,7 +151,7 @@ class Shard:
 
     @property
     def names(self) -> NDArray[np.object_]:
-        """What callers call the documents."""
+        """The document name of each posting, or an empty string."""
         found = self._columns.get("names")
         if found is None:
             data = self._section("names").tobytes()
@@ -158,23 +162,23 @@ class Shard:
         return found  # type: ignore[return-value]
 
     def rows(self) -> Rows:
-        """All of it."""
+        """Return all postings of the shard, including any that were removed later."""
         if not self._columns.keys() >= {"documents", "spans", "vectors", "names"}:
             self._columns.update(self._at_once()._columns)
             self._cells = {}
         return Rows(self.documents, self.spans, self.vectors, self.names)
 
     def check(self) -> Shard:
-        """Read everything again, whatever is in memory; returns what is there now.
+        """Read and check the whole file again, bypassing the cache.  Return a new `Shard` with all sections loaded.
 
         Raises:
-            DamageError: the file is not as it was written.
-            StorageError, FileNotFoundError: it cannot be read.
+            DamageError: The file is damaged.
+            StorageError, FileNotFoundError: The file cannot be read.
         """
         return self._at_once(SECTIONS)
 
     def _at_once(self, sections: Sequence[str] = ("documents", "spans", "names", "vectors")) -> Shard:
-        """The same shard with these sections in memory: who wants several opens the file once."""
+        """Return a new `Shard` with these sections loaded, opening the file only once."""
         again = Shard(self.path, self.count, self._size)
         try:
             descriptor = os.open(self.path, os.O_RDONLY)
@@ -182,9 +186,9 @@ class Shard:
                 again._whole = _read(descriptor, 0, os.fstat(descriptor).st_size)
             finally:
                 os.close(descriptor)
-        except FileNotFoundError:  # the next flush may have removed it
+        except FileNotFoundError:  # a later flush may have removed the file
             raise
-        except OSError as error:  # that says nothing of what is stored
+        except OSError as error:  # a read error does not prove damage
             raise self._unreadable(error) from error
         for section in sections:
             getattr(again, section)
@@ -193,7 +197,7 @@ class Shard:
 
     @property
     def memory(self) -> int:
-        """Bytes of what was read."""
+        """The number of bytes cached in memory."""
         cells = () if "vectors" in self._columns else list(self._cells.values())
         whole = () if self._whole is None else (self._whole,)
         return sum(column.nbytes for column in (*list(self._columns.values()), *cells, *whole))
@@ -208,12 +212,12 @@ class Shard:
         return found
 
     def _section(self, name: str, offset: int = 0, length: int | None = None, checksum: int | None = None) -> NDArray[np.uint8]:
-        """The bytes of a section, or of a part of it with a checksum of its own."""
+        """Read and check a section, or a part of it that has its own `checksum`."""
         try:
             start, length, known, data = self._read(name, offset, length)
-        except FileNotFoundError:  # the next flush may have removed it
+        except FileNotFoundError:  # a later flush may have removed the file
             raise
-        except OSError as error:  # that says nothing of what is stored
+        except OSError as error:  # a read error does not prove damage
             raise self._unreadable(error) from error
         if len(data) < length:
             raise self._damaged(f"it ends within its {name}")
@@ -222,7 +226,7 @@ class Shard:
         return data
 
     def _read(self, name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
-        """Where a part of a section begins, how long it should be, the section's checksum, and what is there."""
+        """Read part of a section.  Return (file offset, expected length, the section's checksum, the bytes read)."""
         data = self._whole
         if data is not None:
             return self._cut(data, name, offset, length)
@@ -240,7 +244,7 @@ class Shard:
             os.close(descriptor)
 
     def _cut(self, data: NDArray[np.uint8], name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
-        """The same, from the whole file."""
+        """Return the same tuple as `_read`, taking the bytes from the whole file's content `data`."""
         if not self._places:
             self._places = self._head(data[:HEAD].tobytes())
         start, whole, checksum = self._places[name]
@@ -273,13 +277,13 @@ class Shard:
 
 
 def _read(descriptor: int, start: int, length: int) -> NDArray[np.uint8]:
-    """So many bytes, fewer at the end of the file only.  One copy: vectors are large."""
+    """Read `length` bytes at `start`, or fewer at the end of the file.  Avoid a second copy, because vectors are large."""
     rest = max(min(length, os.fstat(descriptor).st_size - start), 0)
     first = os.pread(descriptor, rest, start)
     if len(first) == rest:
         return np.frombuffer(first, np.uint8)
     parts = [first]
-    while parts[-1]:  # a short read is no end
+    while parts[-1]:  # continue after a short read
         start += len(parts[-1])
         rest -= len(parts[-1])
         parts.append(os.pread(descriptor, rest, start))

@@ -26,15 +26,21 @@ from .settings import Config
 __all__ = ["Verification", "Verifier", "check_shards"]
 
 ATTEMPTS = 5
-"""How often an index is verified whose writer keeps replacing files."""
+"""Maximum number of attempts to verify an index whose writer keeps replacing files."""
 
 _WITHOUT_MANIFEST = ("the log and the shards, because only a manifest says what they must hold",)
 
 
 class Verification(msgspec.Struct, frozen=True):
-    """The result of verifying an index.
+    """The result of verifying an index.  The counts cover the readable part.
 
-    `wrong` and `unchecked` are sentences.  `lost` is what earlier recoveries gave up.  The counts cover the part that can be read.
+    Attributes:
+        wrong: A message for each problem found.
+        unchecked: A message for each check that was not possible.
+        lost: The data that earlier recoveries dropped.
+        postings: The number of live postings.
+        shards: The number of shards.
+        transactions: The number of the last transaction.
     """
 
     wrong: tuple[str, ...]
@@ -52,11 +58,14 @@ class Verifier:
         self.directory = Path(directory)
 
     def run(self, progress: Progress | None = None) -> Verification:
-        """Read the manifests, the log and all shards.  The traces of a crash are not wrong.
+        """Check the manifests, the log and all shards, and return the result.  The normal effects of a crash are not problems.
+
+        Args:
+            progress: Called with (phase, done, total).
 
         Raises:
-            DirectoryError: there is no index, it cannot be read, or a newer version wrote it.
-            BusyError: a writer replaced files during every attempt.
+            DirectoryError: There is no index, it cannot be read, or a newer version wrote it.
+            BusyError: A writer replaced files during every attempt.
         """
         for _ in range(ATTEMPTS):
             try:
@@ -79,7 +88,7 @@ class Verifier:
         raise BusyError(f"the index in {self.directory} changed during each of {ATTEMPTS} attempts: verify it when no process writes")
 
     def check_log(self, manifest: Manifest) -> tuple[list[str], list[str], list[tuple[int, bytes]]]:
-        """Return what is wrong with the log, what could not be checked, and its readable records."""
+        """Return the log's problems, the checks that were not possible, and its readable records."""
         report, records = read_log(self.directory / LOG, open_mark(self.directory))
         wrong = [str(damage) for damage in find_damage(self.directory, manifest, report)]
         return wrong, [] if report.marked else [describe_missing_mark(self.directory)], list(records)
@@ -92,7 +101,7 @@ class Verifier:
         try:
             replay.take_in(records, len(records))
         except DamageError as error:
-            wrong = wrong or [str(error)]  # after a gap in the log it only repeats the gap
+            wrong = wrong or [str(error)]  # if the log has a gap, this error would only repeat that finding
         view = replay.view
         wrong += check_shards(view, manifest.config, progress, again=True)
         sentences = tuple(dict.fromkeys([*damaged, *wrong]))
@@ -100,7 +109,7 @@ class Verifier:
 
 
 def check_shards(view: View, config: Config, progress: Progress | None, *, again: bool) -> list[str]:
-    """Return what is wrong with the shards of a view.  Without `again`, shards that are in memory are not read a second time."""
+    """Return the problems in the shards of a view.  Unless `again` is set, do not reread shards that are fully in memory."""
     found: list[str] = []
     keys = [view.fresh().keys()]
     for number, (part, center) in enumerate(zip(view.parts, view.centroids, strict=True), 1):
@@ -122,7 +131,7 @@ def check_shards(view: View, config: Config, progress: Progress | None, *, again
 
 
 def _check_shard(part: Part, center: np.ndarray, config: Config) -> Iterator[str]:
-    """Yield what is wrong with one shard whose checksums are right."""
+    """Yield the problems in a shard whose checksums are valid."""
     rows: Rows = part.rows()
     name = part.shard.path
     if not may_hold(part.shard.filter, rows.documents).all():

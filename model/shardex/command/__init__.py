@@ -1,7 +1,8 @@
-"""The command `shardex`: build an index, add to it, search it, and bring it back after a crash.
+"""The `shardex` command, which builds, updates, searches and recovers an index.
 
-Results go to standard output, progress and complaints to standard error; with `--json` standard output holds one JSON document.  Exit
-codes: 0 good, 1 something does not hold, 3 bad input, 130 interrupted.
+Results go to standard output, and progress and errors to standard error.  With `--json`, standard output holds one JSON document.
+
+Exit codes: 0 success, 1 damage or data loss found, 3 bad input, 130 interrupted.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ __all__ = ["main"]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
+    """Run one command and return its exit code."""
     try:
         options = parse(arguments)
     except SystemExit as ended:  # argparse: help was shown, or the usage was wrong
@@ -28,7 +29,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _complain("this system has no POSIX file locks, which an index needs: run it on Linux, or in WSL on Windows")
     try:
         from ..errors import ShardexError  # noqa: PLC0415
-        from . import work  # noqa: PLC0415  # takes numpy, which `--help` does not need
+        from . import work  # noqa: PLC0415  # imports numpy, which `--help` does not need
     except ModuleNotFoundError as error:
         if error.name != "numpy":
             raise
@@ -41,7 +42,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return INTERRUPTED
     except ShardexError as error:
         return _complain(str(error))
-    except BrokenPipeError:  # whoever reads has seen enough
+    except BrokenPipeError:  # the reader closed the pipe, as `head` does
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
     except MemoryError:
@@ -52,5 +53,5 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _complain(sentence: str) -> int:
-    print(f"shardex: {escape(sentence)}", file=sys.stderr)  # noqa: T201  # a command line's last word
+    print(f"shardex: {escape(sentence)}", file=sys.stderr)  # noqa: T201  # the command's error output
     return BAD_INPUT

@@ -1,4 +1,4 @@
-"""`python -m killpoint.model.shardex.command` is `shardex`, whatever the path to the latter is."""
+"""Run `shardex` as `python -m killpoint.model.shardex.command`, which works even if the script is not on the PATH."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""What `shardex` accepts.  Does not import numpy, so that `shardex --help` answers at once."""
+"""The arguments of `shardex`.  This module does not import numpy, so that `shardex --help` is fast."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _FILE = "vectors with ids: .npy, .npz, or JSON Lines with objects such as {\"id\
 
 
 class _Parser(argparse.ArgumentParser):
-    """Exits with 3, as for all bad input."""
+    """A parser that exits with code 3 on a usage error, as for other bad input."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(BAD_INPUT, f"{self.prog}: {escape(message)}; see {self.prog} --help\n")
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    """The options.
+    """Parse the command line.
 
     Raises:
-        SystemExit: help was shown (0), or the usage is wrong (3).
+        SystemExit: Help was shown (code 0), or the usage is wrong (code 3).
     """
     parser = _Parser(prog="shardex", description="A vector index that survives crashes at any point.", epilog=_CODES)
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser, required=True)

@@ -1,4 +1,4 @@
-"""How work under way and its results are shown."""
+"""Print results and show progress bars."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ __all__ = ["progress_bars", "show"]
 
 
 def show(options: Namespace, document: Mapping[str, object], text: str) -> None:
-    """Print one of the two."""
+    """Print `document` as JSON if `--json` was given, and `text` otherwise."""
     if options.json:  # JSON escapes only the first 32 control characters by itself
         text = "\n".join(map(escape, json.dumps(document, indent=2, ensure_ascii=False).split("\n")))
-    print(text)  # noqa: T201  # a result
+    print(text)  # noqa: T201  # the command's output
 
 
 @contextmanager
 def progress_bars() -> Iterator[Progress]:
-    """A bar for each phase, on standard error if that is a terminal."""
+    """Yield a progress callback that shows a bar for each phase on standard error, if that is a terminal."""
     if not sys.stderr.isatty():
         yield lambda _phase, _done, _total: None
         return

@@ -1,4 +1,4 @@
-"""What each command does."""
+"""The implementation of each `shardex` subcommand."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ __all__ = ["COMMANDS"]
 
 
 def _read(files: Sequence[Path], size: int | None, first: int | None, tell: Progress) -> Rows:
-    """The postings of some files.  Everything is read before anything is written."""
+    """Read the postings of all files.  Doing so before any write means that bad input changes nothing."""
 
     def stream() -> Iterator[Rows]:
         nonlocal size, first
@@ -96,7 +96,7 @@ def _search(options: Namespace) -> int:
 
 
 def _queries(query: str, size: int) -> Vectors:
-    """The vectors of a search: an argument, or a file."""
+    """Return the query vectors, from a JSON list or from the file that `query` names."""
     if not query.lstrip().startswith("["):
         return read_vectors(Path(query), size)
     try:
