@@ -42,10 +42,10 @@ class Changes:
     def mark_gone(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
         """Return the view without the postings that a transaction removes or replaces.  Cost and errors are those of `apply`."""
         try:
-            parts = self._parts(view, removed, added) if view.parts else ()
+            parts = self._update_parts(view, removed, added) if view.parts else ()
         except FileNotFoundError as error:
             raise DamageError(f"{error.filename} is missing: restore it from a copy, or give it up with `shardex recover`") from error
-        return view._replace(parts=parts, removed=_joined(view.removed, _marked(view.pending, removed, added)))
+        return view._replace(parts=parts, removed=_merge_masks(view.removed, _marked(view.pending, removed, added)))
 
     def _put(self, pending: Rows, added: Rows) -> Rows:
         count, end = len(pending), len(pending) + len(added)
@@ -55,7 +55,7 @@ class Changes:
             getattr(self._room, column)[count:end] = getattr(added, column)
         return self._room.take(slice(end))
 
-    def _parts(self, view: View, removed: NDArray[np.uint64], added: Rows) -> tuple[Part, ...]:
+    def _update_parts(self, view: View, removed: NDArray[np.uint64], added: Rows) -> tuple[Part, ...]:
         """Return the view's shards with the transaction's removals marked.  Only shards whose filter matches are read."""
         likely = view.cells.filters.may_hold(np.concatenate([removed, added.documents]))
         parts = list(view.parts)
@@ -67,10 +67,10 @@ class Changes:
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
         """Return `part` with the postings of removed documents, and those that `added` replaces, marked as removed."""
         marks = _marked(part.shard, removed, added)
-        return part if marks is None else part._replace(removed=_joined(part.removed, marks))
+        return part if marks is None else part._replace(removed=_merge_masks(part.removed, marks))
 
 
-def _joined(marks: Mask | None, more: Mask | None) -> Mask | None:
+def _merge_masks(marks: Mask | None, more: Mask | None) -> Mask | None:
     return more if marks is None else marks if more is None else marks | more
 
 
@@ -78,7 +78,7 @@ def _marked(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mas
     """Return a mask of the rows that a transaction removes or replaces, or None if there are none."""
     marks = np.zeros(len(rows), np.bool_)
     if len(rows) and len(removed):
-        marks |= np.isin(_whole(rows.documents), _whole(removed))
+        marks |= np.isin(_pack_ids(rows.documents), _pack_ids(removed))
     if len(rows) and len(added):
         halves, wanted = rows.documents[:, 1], added.documents[:, 1]  # compare the low halves first, which is cheap and rarely matches
         same = np.flatnonzero(halves == wanted[0] if len(wanted) == 1 else np.isin(halves, wanted))
@@ -88,6 +88,6 @@ def _marked(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mas
     return marks if marks.any() else None
 
 
-def _whole(documents: NDArray[np.uint64]) -> NDArray[np.void]:
+def _pack_ids(documents: NDArray[np.uint64]) -> NDArray[np.void]:
     """Return each document id as one 16-byte value."""
     return np.ascontiguousarray(documents.astype(">u8")).view("S16").reshape(-1)

@@ -19,7 +19,7 @@ AT_ONCE = 256
 """Documents to look up in one batch.  With more, the intermediate results do not fit into the CPU cache."""
 
 
-def _mixed(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
+def _mix(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
     """Apply the SplitMix64 finalizer, which spreads out consecutive ids."""
     numbers = (numbers ^ (numbers >> np.uint64(30))) * np.uint64(0xBF58476D1CE4E5B9)
     numbers = (numbers ^ (numbers >> np.uint64(27))) * np.uint64(0x94D049BB133111EB)
@@ -28,8 +28,8 @@ def _mixed(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:
 
 def _hashes(documents: NDArray[np.uint64]) -> tuple[NDArray[np.uint64], NDArray[np.uint64]]:
     """Return the first bit position and the stride for each document."""
-    first = _mixed(documents[:, 1] + _mixed(documents[:, 0]))
-    return first, _mixed(first + np.uint64(0x9E3779B97F4A7C15)) | np.uint64(1)
+    first = _mix(documents[:, 1] + _mix(documents[:, 0]))
+    return first, _mix(first + np.uint64(0x9E3779B97F4A7C15)) | np.uint64(1)
 
 
 def new_filter(documents: NDArray[np.uint64], bits_each: int) -> NDArray[np.uint8]:

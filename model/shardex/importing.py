@@ -51,7 +51,7 @@ def document_id(name: object) -> int:
     if isinstance(name, float) and name.is_integer() and 0 <= name < 2**53:
         return int(name)
     if not isinstance(name, str) or not name.strip():
-        raise InputError(f"{json.dumps(name, default=repr)} is no id of a document: give a whole number or a name")
+        raise InputError(f"{json.dumps(name, default=repr)} is not a valid document id: give a whole number or a name")
     name = check_name(name.strip())
     if name.isascii() and name.isdigit() and len(name) < 40 and str(int(name)) == name and int(name) < 2**128:
         return int(name)
@@ -72,7 +72,7 @@ def read_postings(path: Path, size: int | None, *, first: int | None = None, tol
     try:
         rows.check_unique()
     except InputError as error:
-        raise InputError(f"{path}, counted from 0: {error}") from None
+        raise InputError(f"{path}: {error} (postings are counted from 0)") from None
     return rows
 
 
@@ -96,9 +96,9 @@ def _is_numpy(path: Path) -> bool:
     return path.suffix.lower() in (".npy", ".npz")
 
 
-def _first(path: Path, first: int | None) -> int:
+def _require_first(path: Path, first: int | None) -> int:
     if first is None:
-        raise InputError(f"{path} has no ids of documents: say with --first from which number on its rows are numbered")
+        raise InputError(f"{path} has no document ids: pass --first N to number its rows from N")
     return first
 
 
@@ -109,7 +109,7 @@ def _stream_table(path: Path, size: int | None, first: int | None, told: Told | 
     for vectors, ids, row, total in read_portions(path):
         rows = Rows.room(len(vectors), 0)
         if ids is None or only_vectors:
-            start = _first(path, first) + row
+            start = _require_first(path, first) + row
             ids = list(range(start, start + len(vectors)))  # noqa: PLW2901
         try:
             rows.vectors = as_vectors(vectors, size or vectors.shape[1], first=row)
@@ -129,12 +129,12 @@ def _stream_json(path: Path, size: int | None, first: int | None, told: Told | N
     waiting: list[tuple[str, Posting]] = []
     for count, (where, value) in enumerate(read_values(path, told)):
         try:
-            posting = _posting(value, None if first is None else first + count, only_vectors=only_vectors)
+            posting = _parse_posting(value, None if first is None else first + count, only_vectors=only_vectors)
         except InputError as error:
             raise InputError(f"{path}, {where}: {error}") from None
         except RecursionError:  # from quoting the value in an error
             raise InputError(f"{path}, {where}: this is nested too deeply") from None
-        size = size or len(posting.vector)  # type: ignore[arg-type]  # `_posting` gives a list
+        size = size or len(posting.vector)  # type: ignore[arg-type]  # `_parse_posting` gives a list
         waiting.append((where, posting))
         if len(waiting) == min(PORTION, rows_per_portion(size)):
             yield _check_postings(path, waiting, size)
@@ -157,16 +157,16 @@ def _check_postings(path: Path, placed: Sequence[tuple[str, Posting]], size: int
         raise
 
 
-def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
+def _parse_posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
     """Convert one JSON value to a posting.  `number` is the id to use if the value has none."""
     if isinstance(value, list):
         value = {"vector": value}
     if not isinstance(value, dict):
         raise InputError(f"this is neither an object nor a vector: {json.dumps(value)[:60]}")
     fields = {str(key).strip().lower(): item for key, item in value.items()}
-    vector = _field(fields, VECTOR)
+    vector = _get_field(fields, VECTOR)
     if isinstance(vector, str):  # the vector was saved as a string
-        vector = _numbers(vector)
+        vector = _parse_vector(vector)
     if not isinstance(vector, list):
         what = "has no vector" if vector is None else f"has {json.dumps(vector)[:40]} for a vector"
         raise InputError(f"it {what}; it must be a list of numbers in one of the fields {', '.join(VECTOR)}")
@@ -177,24 +177,24 @@ def _posting(value: Any, number: int | None, *, only_vectors: bool) -> Posting:
         for at, item in enumerate(vector):
             if type(item) not in (float, int):
                 raise InputError(f"number {at} of its vector is {json.dumps(item)[:40]}: it must be a number")
-    name = _field(fields, ID)
+    name = _get_field(fields, ID)
     if name is None and number is None and not only_vectors:
-        raise InputError(f"it has no id, in none of the fields {', '.join(ID)}; say with --first from which number on lines are numbered")
-    start = _whole(fields, START) or 0
-    end = _whole(fields, ("end",))
-    length = _whole(fields, ("length",)) if end is None else end - start
+        raise InputError(f"it has no id in any of the fields {', '.join(ID)}; add one, or pass --first N to number the lines from N")
+    start = _read_integer(fields, START) or 0
+    end = _read_integer(fields, ("end",))
+    length = _read_integer(fields, ("length",)) if end is None else end - start
     document = (number or 0) if name is None or only_vectors else document_id(name)
     return Posting(document, start, length or 0, vector, name.strip() if isinstance(name, str) else "")
 
 
-def _field(fields: Mapping[str, Any], names: Sequence[str]) -> Any:
+def _get_field(fields: Mapping[str, Any], names: Sequence[str]) -> Any:
     """Return the value of the first of `names` that is present and not null, or None."""
     return next((fields[name] for name in names if fields.get(name) is not None), None)
 
 
-def _whole(fields: Mapping[str, Any], names: Sequence[str]) -> int | None:
+def _read_integer(fields: Mapping[str, Any], names: Sequence[str]) -> int | None:
     """Return the integer in the first of `names` that is present, or None."""
-    value = _field(fields, names)
+    value = _get_field(fields, names)
     if isinstance(value, str) and value.strip().isascii() and value.strip().isdigit() and len(value) < 40:
         return int(value)
     if isinstance(value, float) and value.is_integer():
@@ -212,7 +212,7 @@ def _number(value: Any) -> Any:
         return value
 
 
-def _numbers(text: str) -> list[Any] | None:
+def _parse_vector(text: str) -> list[Any] | None:
     """Parse a vector that was saved as a string, in JSON or numpy notation.  Return None if it is invalid."""
     inner = text.strip().removeprefix("[").removesuffix("]").replace(",", " ").split()
     try:

@@ -156,7 +156,7 @@ class Shardex:
             BusyError: Another process has the index open for writing.
             DamageError: A file is damaged.  `CrashRecovery` can save the rest.
         """
-        return cls._watching(Path(directory)) if read_only else cls.recovered(Path(directory), strict=True, progress=progress)
+        return cls._open_read_only(Path(directory)) if read_only else cls.recovered(Path(directory), strict=True, progress=progress)
 
     @classmethod
     def recovered(cls, directory: Path, *, strict: bool, progress: Progress | None = None, work: str = "writing to") -> Self:
@@ -208,7 +208,7 @@ class Shardex:
             write_manifest(self.directory, self.manifest)
 
     @classmethod
-    def _watching(cls, directory: Path) -> Self:
+    def _open_read_only(cls, directory: Path) -> Self:
         """Open the index read-only.  Retry if a flush happens between reading the manifest and reading the log."""
         manifest, _ = read_manifest(directory)
         while True:
@@ -282,11 +282,11 @@ class Shardex:
             try:
                 return search_view(view, wanted, int(k), None if exact else int(slop))
             except FileNotFoundError as error:
-                if not self._moved_on(view):
+                if not self._was_replaced(view):
                     advice = "restore it from a copy, or give it up with `shardex recover`"
                     raise DamageError(f"{error.filename} is missing: {advice}") from error
 
-    def _moved_on(self, view: View) -> bool:
+    def _was_replaced(self, view: View) -> bool:
         """Return whether a flush has replaced `view`.  A read-only index first refreshes if another process has flushed."""
         if self._lock is None and view is self._view and read_manifest(self.directory)[0].generation > self.manifest.generation:
             self.refresh()
@@ -299,7 +299,7 @@ class Shardex:
             DirectoryError, DamageError: As for `open`.
         """
         if self._lock is None:
-            newer = type(self)._watching(self.directory)
+            newer = type(self)._open_read_only(self.directory)
             self.manifest, self._number, self._lost, self._view = newer.manifest, newer._number, newer._lost, newer._view
 
     def stats(self) -> Stats:
@@ -368,14 +368,14 @@ class Shardex:
         log = self._writer()
         number = self._number + 1
         if len(added) >= self.config.pending:  # bypass the log, which would write the postings twice and copy them in memory
-            self._move(self._changes.mark_gone(self._view, removed, added), number, added)
+            self._write_shards(self._changes.mark_gone(self._view, removed, added), number, added)
             return number
         view = self._changes.apply(self._view, removed, added)
         try:
             log.append(self.records(number, removed, added))
         except OSError as error:
             full = error.errno in (errno.ENOSPC, errno.EDQUOT) and not log.failed  # an fsync of earlier records can also report a full disk
-            raise self._refused(error, harmless=full) from error
+            raise self._handle_write_error(error, harmless=full) from error
         self._unsynced = True
         if durable or view.waiting >= self._flush_at:  # a flush needs the sync anyway, and the caller must see its failure
             self.sync()
@@ -400,7 +400,7 @@ class Shardex:
             try:
                 self._writer().sync()
             except OSError as error:
-                raise self._refused(error, harmless=False) from error
+                raise self._handle_write_error(error, harmless=False) from error
             self._unsynced = False
 
     def _writer(self) -> SegmentedLog:
@@ -412,7 +412,7 @@ class Shardex:
             raise DirectoryError(f"the index in {self.directory} {why}: open it for writing")
         return self._log
 
-    def _refused(self, error: OSError, *, harmless: bool) -> StorageError:
+    def _handle_write_error(self, error: OSError, *, harmless: bool) -> StorageError:
         """Return the error for a failed write.  Unless it is `harmless`, also block all writes until the index is reopened."""
         reason = f"the disk of {self.directory} refused a write: {error.strerror or error}"
         if harmless:
@@ -433,9 +433,9 @@ class Shardex:
         """
         self._writer()
         if self._number > self.manifest.applied or self._lost != self.manifest.lost:
-            self._move(self._view, self._number)
+            self._write_shards(self._view, self._number)
 
-    def _move(self, view: View, number: int, *extra: Rows) -> None:
+    def _write_shards(self, view: View, number: int, *extra: Rows) -> None:
         """Write `view` plus the `extra` postings to shards, as the state after transaction `number`.
 
         The log is synced first.  The manifest names the record at which replay starts, so a power loss must not shorten the log below that
@@ -449,11 +449,11 @@ class Shardex:
         try:
             manifest, view = flush.run(view, number, self._writer().next_sequence, self._lost)
         except OSError as error:
-            raise self._refused(error, harmless=True) from error
+            raise self._handle_write_error(error, harmless=True) from error
         try:
             self.publish(manifest)
         except OSError as error:
-            raise self._refused(error, harmless=not self.may_count(manifest)) from error
+            raise self._handle_write_error(error, harmless=not self.may_count(manifest)) from error
         self.manifest, self._number, self._view = manifest, number, view
         self._changes = self.changes_type(self.config.vector_size)
         self._flush_at = self.config.pending
@@ -493,7 +493,7 @@ class Shardex:
             good = not self._broken
         except OSError as error:
             if not self._broken:  # otherwise the failure was already reported
-                raise self._refused(error, harmless=False) from error
+                raise self._handle_write_error(error, harmless=False) from error
         finally:
             self._lock.release(good=good)
 

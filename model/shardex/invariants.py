@@ -279,7 +279,7 @@ class _Monitor:
         """Return a valid verdict, because no search violated the property."""
         if self.past.hopeless:
             return Verdict(self.rule.name, Status.VALID, excused(self.past.hopeless))
-        return Verdict(self.rule.name, Status.VALID, f"{self.seen} searches, and {self.rule.held}" if self.seen else "nobody searched")
+        return Verdict(self.rule.name, Status.VALID, f"{self.seen} searches, and {self.rule.held}" if self.seen else "no search succeeded")
 
 
 @dataclass(frozen=True)
@@ -292,7 +292,7 @@ class AcknowledgedIsFound(_Rule):
     """
 
     name: str = "AcknowledgedIsFound"
-    held: ClassVar[str] = "none lacks an acknowledged posting that had to be there"
+    held: ClassVar[str] = "none missed an acknowledged posting that had to be there"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
         """Check that the result includes each acknowledged document version."""
@@ -315,7 +315,7 @@ class RemovedStaysAway(_Rule):
     """
 
     name: str = "RemovedStaysAway"
-    held: ClassVar[str] = "none finds a removed or replaced text that had to stay away"
+    held: ClassVar[str] = "none returned a posting that had to stay removed or replaced"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
         """Check that no document version in the result was removed or replaced earlier."""
@@ -341,7 +341,7 @@ class WholeTransactions(_Rule):
     """
 
     name: str = "WholeTransactions"
-    held: ClassVar[str] = "none finds only a part of a transaction that had to be whole"
+    held: ClassVar[str] = "none returned only part of a transaction that had to be whole"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
         """Check the number of postings of each document version in the result."""
@@ -351,7 +351,7 @@ class WholeTransactions(_Rule):
             if len(there) != count and not past.given_up:
                 reason = f"{text} has {count} postings in one transaction, and {len(there)} are found"
                 if text not in past.counts:
-                    reason = f"nobody has added {text}, and {len(there)} postings of it are found"
+                    reason = f"no client added {text}, and {len(there)} postings of it are found"
                 return self.invalid("half", reason, *_writes(past, text), operation)
             other = replaced.setdefault(text.document, text) if text.version else text
             if other != text and not past.lost:
@@ -374,7 +374,7 @@ class RefusedStaysAway(_Rule):
     """
 
     name: str = "RefusedStaysAway"
-    held: ClassVar[str] = "none finds what had been refused"
+    held: ClassVar[str] = "none returned a posting of a refused write"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
         """Check that the result has no posting of a failed write."""
@@ -394,7 +394,7 @@ class ExactIsBruteForce(_Rule):
     """
 
     name: str = "ExactIsBruteForce"
-    held: ClassVar[str] = "all scores are those of brute force, the best first"
+    held: ClassVar[str] = "all scores match brute force, best first"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
         """Compare the scores with those of brute force."""
@@ -428,10 +428,10 @@ class GapsAreReported:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Numbers(self.name)
+        return _GapsMonitor(self.name)
 
 
-class _Numbers:
+class _GapsMonitor:
     def __init__(self, name: str) -> None:
         self._name = name
         self._past = _Past()
@@ -524,10 +524,10 @@ class FilesIntact:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Intact(self.name)
+        return _FilesIntactMonitor(self.name)
 
 
-class _Intact:
+class _FilesIntactMonitor:
     def __init__(self, name: str) -> None:
         self._name = name
         self._damaged = ""
@@ -538,7 +538,7 @@ class _Intact:
             self._damaged = self._damaged or str(event.detail["fault"])
         if isinstance(event, Observe) and not self._damaged:
             if event.values.get("lost"):
-                losses = _losses(event)
+                losses = _describe_losses(event)
                 lines = [f"{event.time:.3f} s   {event.host} gives up {part}{why and f': {why}'}" for part, why in losses]
                 lines += [str(event.values["refused"])] if "refused" in event.values else []
                 evidence = Evidence("given-up", (*lines,), (), (event.index,), (event.host,))
@@ -557,17 +557,17 @@ class _Intact:
         return Verdict(self._name, Status.VALID, excused(self._damaged) if self._damaged else "nothing was given up, or found inconsistent")
 
 
-def _losses(event: Observe) -> list[tuple[str, str]]:
+def _describe_losses(event: Observe) -> list[tuple[str, str]]:
     """Return (description, reason) for each loss in an observation.  The reason is empty if the host gave none."""
     rows = cast("tuple[tuple[int, int, int], ...]", event.values["lost"])
     files = cast("tuple[tuple[str, str], ...]", event.values.get("files", (("", ""),) * len(rows)))
-    return [(_given_up(*row) + (file and f" in {file}"), why) for row, (file, why) in zip(rows, files, strict=True)]
+    return [(_describe_loss(*row) + (file and f" in {file}"), why) for row, (file, why) in zip(rows, files, strict=True)]
 
 
-def _given_up(first: int, last: int, postings: int) -> str:
+def _describe_loss(first: int, last: int, postings: int) -> str:
     """Describe one row of the observation `lost`."""
     if postings:
         return f"{postings} posting{'' if postings == 1 else 's'}"
     if first == last:
         return f"transaction {first}"
-    return f"transactions {first} to {last}" if last else f"transaction {first} and all that followed it"
+    return f"transactions {first} to {last}" if last else f"transaction {first} and all later ones"

@@ -103,7 +103,7 @@ def _parse_line(path: Path, number: int, text: str) -> Any:
 def _build_error(path: Path, line: int, error: Exception) -> InputError:
     if isinstance(error, RecursionError):
         return InputError(f"{path}, line {line}: this is nested too deeply; a posting is an object with a flat list of numbers")
-    return InputError(f"{path}, line {line}: this is no JSON: {error.msg if isinstance(error, json.JSONDecodeError) else error}")
+    return InputError(f"{path}, line {line}: this is not valid JSON: {error.msg if isinstance(error, json.JSONDecodeError) else error}")
 
 
 class _Scanner:

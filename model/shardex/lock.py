@@ -30,18 +30,18 @@ class Lock:
         self._descriptor = os.open(directory / FILE, os.O_RDWR | os.O_CREAT, 0o600)
         try:
             if not try_lock(self._descriptor):
-                doing = _words(self._descriptor) or "using"
+                doing = _read_activity(self._descriptor) or "using"
                 raise BusyError(  # noqa: TRY301  # the descriptor is closed in one place
                     f"another process is {doing} the index in {directory}: wait until it has ended, or end it"
                 )
-            self.found = _words(self._descriptor)
+            self.found = _read_activity(self._descriptor)
             """The previous owner's activity if it crashed, or an empty string if it exited cleanly."""
-            self._say(work)
+            self._write_activity(work)
         except BaseException:
             os.close(self._descriptor)
             raise
 
-    def _say(self, work: str) -> None:
+    def _write_activity(self, work: str) -> None:
         words = work.encode("ascii", "replace").ljust(16) if work else bytes(16)
         os.pwrite(self._descriptor, words, 0)
         os.fsync(self._descriptor)
@@ -60,7 +60,7 @@ class Lock:
             try:
                 if words is not None:
                     with suppress(OSError):  # on failure the exit looks like a crash, which is harmless
-                        self._say(words)
+                        self._write_activity(words)
             finally:
                 self._descriptor = -1
                 os.close(descriptor)
@@ -73,10 +73,10 @@ def left_behind(directory: Path) -> str | None:
     except FileNotFoundError:
         return ""
     try:
-        return _words(descriptor) if try_lock(descriptor) else None
+        return _read_activity(descriptor) if try_lock(descriptor) else None
     finally:
         os.close(descriptor)
 
 
-def _words(descriptor: int) -> str:
+def _read_activity(descriptor: int) -> str:
     return os.pread(descriptor, 16, 0).strip(b"\0 ").decode("ascii", "replace")

@@ -155,14 +155,14 @@ class DamageTakenForTornTail(RottingDisk):
         log_type = EndsEarly
 
 
-class _Inclusive(Replay):
+class _OffByOneReplay(Replay):
     """A replay that also applies the manifest's last transaction."""
 
     def is_new(self, transaction: Transaction) -> bool:
         return transaction.number >= self._manifest.applied
 
 
-class _Trusting(Changes):
+class _NeverReplaces(Changes):
     """A variant of `Changes` that does not replace existing postings in shards."""
 
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
@@ -183,8 +183,8 @@ class ReplaysTheLastAgain(ShardexScenario):
     class index(Shardex):  # noqa: N801
         """An index with the off-by-one replay and without replacement in shards."""
 
-        replay_type = _Inclusive
-        changes_type = _Trusting
+        replay_type = _OffByOneReplay
+        changes_type = _NeverReplaces
 
 
 class ManifestBeforeShards(ShardexScenario):

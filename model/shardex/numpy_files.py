@@ -72,7 +72,7 @@ def read_portions(path: Path) -> Iterator[Portion]:
     except InputError:
         raise
     except (ValueError, EOFError, RuntimeError, SyntaxError, TokenError, zipfile.BadZipFile, zlib.error) as error:
-        raise InputError(f"{path} is no whole numpy file: {error}") from None
+        raise InputError(f"{path} is not a complete numpy file: {error}") from None
 
 
 def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _Array]:

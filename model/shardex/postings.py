@@ -169,7 +169,7 @@ class Rows:
             again = int(np.flatnonzero(keys == keys[at])[1])
             start, length = map(int, self.spans[at])
             what = f"document {self.names[at] or format(document_of(self.documents[at]), '032x')}, start {start}, length {length}"
-            raise InputError(f"postings {at} and {again} are both {what}: give each stretch of a document its own start and length")
+            raise InputError(f"postings {at} and {again} are both {what}: give each span of a document its own start and length")
 
 
 def keys_of(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray[np.void]:
@@ -194,7 +194,7 @@ def as_documents(documents: Iterable[int]) -> NDArray[np.uint64]:
     halves = []
     for document in documents:
         if not isinstance(document, int | np.integer) or isinstance(document, bool) or not 0 <= document <= LARGEST_DOCUMENT:
-            raise InputError(f"the document id {document!r} is no whole number from 0 to 2**128 - 1")
+            raise InputError(f"the document id {document!r} is not a whole number from 0 to 2**128 - 1")
         halves.append((int(document) >> 64, int(document) & _LOW))
     return np.array(halves, np.uint64).reshape(-1, 2)
 
@@ -208,9 +208,9 @@ def as_vectors(vectors: Any, size: int, *, first: int = 0) -> Vectors:
     try:
         given = np.asarray(vectors)
     except ValueError:  # rows of different lengths
-        raise InputError(_misfit(vectors, size, first)) from None
+        raise InputError(_describe_bad_shape(vectors, size, first)) from None
     if given.dtype.kind not in "fiub" or (given.shape[:1] != (0,) and (given.ndim != 2 or given.shape[1] != size)):
-        raise InputError(_misfit(vectors, size, first))
+        raise InputError(_describe_bad_shape(vectors, size, first))
     given = given.reshape(len(given), size)
     units, step = np.empty(given.shape, np.float32), rows_per_portion(size)
     for start in range(0, len(given), step):
@@ -232,18 +232,18 @@ def _normalize(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
     return numbers
 
 
-def _misfit(vectors: Any, size: int, first: int) -> str:
+def _describe_bad_shape(vectors: Any, size: int, first: int) -> str:
     """Return an error message for the first vector that is not a list of `size` numbers."""
     for row, vector in enumerate(vectors, first):
         try:
             one = np.asarray(vector)
         except ValueError:
-            return f"vector {row} is no list of numbers"
+            return f"vector {row} is not a list of numbers"
         if one.dtype.kind not in "fiub" or one.ndim != 1:
-            return f"vector {row} is no list of numbers"
+            return f"vector {row} is not a list of numbers"
         if len(one) != size:
             return f"vector {row} has {len(one)} numbers, and the index has vectors of {size}"
-    return "the vectors are no table of numbers"
+    return "the vectors are not a table of numbers"
 
 
 class Transaction(msgspec.Struct, frozen=True, array_like=True):

@@ -99,7 +99,7 @@ class CrashRecovery:
                 return ()
             if work:
                 found.append(f"a process crashed while it was {work} the index")
-            found += self._wrong_manifests()
+            found += self._check_manifests()
             found += [f"{damage.file} is damaged: {damage.reason}" for damage in self._find_recent_damage()]
         except OSError as error:
             raise explained(self.directory, error) from error
@@ -116,17 +116,17 @@ class CrashRecovery:
                 break
         return read_log(self.directory / LOG, open_mark(self.directory), first)[0].damaged
 
-    def _wrong_manifests(self) -> tuple[str, ...]:
+    def _check_manifests(self) -> tuple[str, ...]:
         try:
             return read_manifest(self.directory)[1]
         except DamageError as error:
             return (str(error),)
         except DirectoryError:
-            if not self._only_log():
+            if not self._has_only_log():
                 raise
             return (f"{self.directory} has a log, but no {FILES[0]}",)
 
-    def _only_log(self) -> bool:
+    def _has_only_log(self) -> bool:
         """Return whether the directory has a log, but no manifest and no shards."""
         missing = not any((self.directory / name).exists() for name in FILES)
         return missing and bool(find_segments(self.directory / LOG)) and not any((self.directory / SHARDS).glob("*.shard"))
@@ -162,7 +162,7 @@ class CrashRecovery:
             done.unchecked += () if report.marked else (describe_missing_mark(self.directory),)
             done.replayed, done.skipped, done.lost = index.replayed, index.skipped, index.given_up
             with self._timed("validate"):
-                wrong = self._inconsistencies(index, progress, again=False)
+                wrong = self._find_inconsistencies(index, progress, again=False)
             if wrong and self.strict:
                 raise DamageError(f"{self.directory} is inconsistent: {wrong[0]}")  # noqa: TRY301  # closed in one place
             with self._timed("flush"):
@@ -188,13 +188,13 @@ class CrashRecovery:
 
     def _restore_manifest(self) -> None:
         """Create an empty manifest if only the log is left, so that the whole log is replayed."""
-        if self._only_log() and not self.strict:
+        if self._has_only_log() and not self.strict:
             if self.config is None:
-                raise DirectoryError(f"{self.directory} has a log, but no {FILES[0]}: say with which settings the index was created")
+                raise DirectoryError(f"{self.directory} has a log, but no {FILES[0]}: pass its original `config` or --vector-size")
             try:
                 lock = Lock(self.directory, "recovering")
                 try:
-                    if self._only_log():
+                    if self._has_only_log():
                         make_directory(self.directory / SHARDS)
                         write_manifest(self.directory, Manifest(self.config))
                         self.statistics.unchecked += ("the manifest was made anew, so transactions that were only in shards may be lost",)
@@ -226,9 +226,9 @@ class CrashRecovery:
             log = Verifier(self.directory).check_log(index.manifest)[0]
         except (OSError, LogDamageError) as error:
             log = [str(error)]
-        return (*log, *self._inconsistencies(index, progress, again=True))
+        return (*log, *self._find_inconsistencies(index, progress, again=True))
 
-    def _inconsistencies(self, index: Shardex, progress: Progress | None, *, again: bool) -> tuple[str, ...]:
+    def _find_inconsistencies(self, index: Shardex, progress: Progress | None, *, again: bool) -> tuple[str, ...]:
         """Return the problems in the manifests and shards.  Unless `again` is set, do not reread shards that are fully in memory."""
         found = [*read_manifest(self.directory)[1], *check_shards(index.view, index.config, progress, again=again)]
         if index.transactions < index.manifest.applied:

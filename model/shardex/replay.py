@@ -83,11 +83,11 @@ class Replay:
                 why = "it is missing" if isinstance(error, FileNotFoundError) else str(error).partition(";")[0]
                 self.lost.append(Lost(0, 0, part.alive, str(path), why.removeprefix(f"{path} is damaged: ")))
                 self.given_up.append(self.lost[-1])
-                self._keep(path)
+                self._copy_damaged(path)
             self._progress("check shards", number + 1, len(self.view.parts))
         self.view = View.of(tuple(parts), self.view.centroids[kept])
 
-    def _keep(self, path: Path) -> None:
+    def _copy_damaged(self, path: Path) -> None:
         """Copy a damaged file to the folder `damaged` for later inspection.  Ignore errors."""
         with suppress(OSError):
             make_directory(self._damaged)
@@ -106,7 +106,7 @@ class Replay:
             raise build_refusal(damaged)
         losses = find_losses(self._manifest, damaged)
         for lost in losses:
-            self._give_up(lost)
+            self._record_loss(lost)
         return losses
 
     def run(self, log: SegmentedLog) -> None:
@@ -131,10 +131,13 @@ class Replay:
                     self.skipped += 1
                     continue
                 if self._strict and not self.follows(transaction):
-                    raise ValueError(f"it has transaction {transaction.number}, which does not follow {self.number}")  # noqa: TRY301
+                    # Runs of planted bugs observe this text, so changing it changes their digests.
+                    gap = f"it has transaction {transaction.number}, which does not follow {self.number}"
+                    self._reject_record(sequence, f"is whole, but makes no sense: {gap}")
+                    continue
                 added = transaction.added(self._manifest.config.vector_size)
             except ValueError as error:
-                self._senseless(sequence, error)
+                self._reject_record(sequence, f"has a valid checksum but cannot be decoded: {error}")
                 continue
             self.view = self._changes.apply(self.view, transaction.erased(), added)
             self.number = transaction.number
@@ -150,20 +153,20 @@ class Replay:
         """Return whether this transaction is the next in sequence."""
         return transaction.number == self.number + 1
 
-    def _senseless(self, sequence: int, error: ValueError) -> None:
+    def _reject_record(self, sequence: int, problem: str) -> None:
         """Handle a record that has a valid checksum, but cannot be decoded or is out of sequence."""
         if sequence >= self._manifest.sequence:  # earlier records are already in the shards
-            why = f"record {sequence} is whole, but makes no sense: {error}"
+            why = f"record {sequence} {problem}"
             if self._strict:
-                raise DamageError(f"{self._log}: {why}; `shardex recover` saves the rest") from error
+                raise DamageError(f"{self._log}: {why}; `shardex recover` saves the rest")
             number = self._manifest.number_of(sequence)
-            self._give_up(Lost(number, number, 0, str(self._log), why))
+            self._record_loss(Lost(number, number, 0, str(self._log), why))
 
-    def _give_up(self, lost: Lost) -> None:
+    def _record_loss(self, lost: Lost) -> None:
         """Record lost transactions.  If an interrupted recovery already recorded them, report its entry again."""
         known = next((other for other in self.lost if other.first == lost.first), None)
         if known is None:
             self.lost.append(lost)
-            self._keep(Path(lost.file))
+            self._copy_damaged(Path(lost.file))
         if (known or lost) not in self.given_up:
             self.given_up.append(known or lost)

@@ -166,11 +166,11 @@ def search_view(view: View, vector: Vectors, k: int, slop: int | None) -> list[F
         for owner, part in enumerate(view.parts):
             best.look(owner, part.shard, part.removed, vector)
     elif view.parts:
-        _look_at_cells(view, vector, slop, best)
+        _scan_nearest_cells(view, vector, slop, best)
     return best.named(view)
 
 
-def _look_at_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
+def _scan_nearest_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
     """Scan cells from the nearest on, until the stopping rule of `search_view` is met."""
     cells = view.cells.columns
     near = cosines(cells.centers, vector)
@@ -180,7 +180,7 @@ def _look_at_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
     done, portion = 0, 1
     while done < len(order):
         until = max(int(np.searchsorted(seen, usual * portion / PORTIONS)), done) + 1
-        better = _look_at(view, vector, cells, order[done:until], best)
+        better = _scan_cells(view, vector, cells, order[done:until], best)
         if best.full and portion > 1 and not better:
             alike = until < len(order) and near[order[until]] > ALIKE * near[order[0]]
             if portion >= PORTIONS or not alike:
@@ -188,7 +188,7 @@ def _look_at_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
         done, portion = until, portion * 2
 
 
-def _look_at(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.intp], best: _Best) -> bool:
+def _scan_cells(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.intp], best: _Best) -> bool:
     """Scan the `chosen` cells, and return whether any of their postings is among the best."""
     owners, firsts, sizes = cells.owners[chosen], cells.firsts[chosen], cells.sizes[chosen]
     ends = np.cumsum(sizes)

@@ -164,7 +164,7 @@ class Shard:
     def rows(self) -> Rows:
         """Return all postings of the shard, including any that were removed later."""
         if not self._columns.keys() >= {"documents", "spans", "vectors", "names"}:
-            self._columns.update(self._at_once()._columns)
+            self._columns.update(self._load_sections()._columns)
             self._cells = {}
         return Rows(self.documents, self.spans, self.vectors, self.names)
 
@@ -175,9 +175,9 @@ class Shard:
             DamageError: The file is damaged.
             StorageError, FileNotFoundError: The file cannot be read.
         """
-        return self._at_once(SECTIONS)
+        return self._load_sections(SECTIONS)
 
-    def _at_once(self, sections: Sequence[str] = ("documents", "spans", "names", "vectors")) -> Shard:
+    def _load_sections(self, sections: Sequence[str] = ("documents", "spans", "names", "vectors")) -> Shard:
         """Return a new `Shard` with these sections loaded, opening the file only once."""
         again = Shard(self.path, self.count, self._size)
         try:
@@ -189,7 +189,7 @@ class Shard:
         except FileNotFoundError:  # a later flush may have removed the file
             raise
         except OSError as error:  # a read error does not prove damage
-            raise self._unreadable(error) from error
+            raise self._build_read_error(error) from error
         for section in sections:
             getattr(again, section)
         again._whole = None
@@ -218,61 +218,61 @@ class Shard:
         except FileNotFoundError:  # a later flush may have removed the file
             raise
         except OSError as error:  # a read error does not prove damage
-            raise self._unreadable(error) from error
+            raise self._build_read_error(error) from error
         if len(data) < length:
-            raise self._damaged(f"it ends within its {name}")
+            raise self._build_damage_error(f"it ends within its {name}")
         if crc32(data.data) != (known if checksum is None else checksum):
-            raise self._damaged(f"its {name} at offset {start} are not what was written")
+            raise self._build_damage_error(f"its {name} at offset {start} are not what was written")
         return data
 
     def _read(self, name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
         """Read part of a section.  Return (file offset, expected length, the section's checksum, the bytes read)."""
         data = self._whole
         if data is not None:
-            return self._cut(data, name, offset, length)
+            return self._slice(data, name, offset, length)
         descriptor = os.open(self.path, os.O_RDONLY)
         try:
             if self.small:
                 self._whole = data = _read(descriptor, 0, os.fstat(descriptor).st_size)
-                return self._cut(data, name, offset, length)
+                return self._slice(data, name, offset, length)
             if not self._places:
-                self._places = self._head(_read(descriptor, 0, HEAD).tobytes())
+                self._places = self._parse_head(_read(descriptor, 0, HEAD).tobytes())
             start, whole, checksum = self._places[name]
             wanted = whole if length is None else length
             return start + offset, wanted, checksum, _read(descriptor, start + offset, wanted)
         finally:
             os.close(descriptor)
 
-    def _cut(self, data: NDArray[np.uint8], name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
+    def _slice(self, data: NDArray[np.uint8], name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
         """Return the same tuple as `_read`, taking the bytes from the whole file's content `data`."""
         if not self._places:
-            self._places = self._head(data[:HEAD].tobytes())
+            self._places = self._parse_head(data[:HEAD].tobytes())
         start, whole, checksum = self._places[name]
         wanted = whole if length is None else length
         return start + offset, wanted, checksum, data[start + offset : start + offset + wanted].copy()
 
-    def _head(self, data: bytes) -> dict[str, tuple[int, int, int]]:
+    def _parse_head(self, data: bytes) -> dict[str, tuple[int, int, int]]:
         if len(data) < HEAD:
-            raise self._damaged("it ends within its head")
+            raise self._build_damage_error("it ends within its head")
         magic, version, checksum = _START.unpack_from(data)
         if magic == MAGIC and version > VERSION:
             raise DamageError(f"{self.path} is written in version {version} of the format: use a newer Killpoint")
         if magic != MAGIC or crc32(data[_START.size :]) != checksum:
-            raise self._damaged("its head is not what was written")
+            raise self._build_damage_error("its head is not what was written")
         count, size, *described = _SIZES.unpack_from(data, _START.size)
         if (count, size) != (self.count, self._size):
-            raise self._damaged(f"it has {count} postings of {size} numbers, and should have {self.count} of {self._size}")
+            raise self._build_damage_error(f"it has {count} postings of {size} numbers, and should have {self.count} of {self._size}")
         places, offset = {}, HEAD
         for name, length, check in zip(SECTIONS, described[::2], described[1::2], strict=True):
             places[name] = (offset, length, check)
             offset += length
         return places
 
-    def _unreadable(self, error: OSError) -> StorageError:
+    def _build_read_error(self, error: OSError) -> StorageError:
         advice = "look at the disk; if it stays so, remove the file, and give it up with `shardex recover`"
         return StorageError(f"{self.path} cannot be read: {error.strerror or error}; {advice}")
 
-    def _damaged(self, why: str) -> DamageError:
+    def _build_damage_error(self, why: str) -> DamageError:
         return DamageError(f"{self.path} is damaged: {why}; restore it from a copy, or give up its postings with `shardex recover`")
 
 

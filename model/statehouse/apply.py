@@ -93,7 +93,7 @@ def encode_apply(txn_id: str, changes: Sequence[Change]) -> bytes:
     try:
         return _encode((txn_id, changes))
     except UnicodeEncodeError as error:
-        raise MalformedError(f"{error.object!r:.60} is no text that UTF-8 can hold") from None
+        raise MalformedError(f"{error.object!r:.60} is not a string that UTF-8 can encode") from None
 
 
 def decode_apply(data: bytes) -> tuple[str, list[Change]]:
@@ -114,7 +114,7 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
                     as_read(value)
                 check_readable(txn_id, change[2], value, len(data))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise MalformedError(f"the request is no transaction: {error}") from None
+        raise MalformedError(f"the request is not a valid transaction: {error}") from None
     if not txn_id:
-        raise MalformedError("the request is no transaction: it has no id")
+        raise MalformedError("the request is not a valid transaction: it has no id")
     return txn_id, changes

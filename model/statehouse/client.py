@@ -121,7 +121,7 @@ class Statehouse:
         self._timeout = timeout
         self._patience = patience
         self._idle: list[Channel] = []
-        self._watch = _Watch()
+        self._watch = _Watchdog()
         self._blocks: dict[str, bytes] = {}
         self._prefix = ""
         self._numbers = count(1)
@@ -281,7 +281,7 @@ class Statehouse:
         await self.close()
 
 
-class _Watch:
+class _Watchdog:
     """A watchdog that aborts calls at their deadlines.
 
     A cancel scope per call would double the cost of a call.  Instead, one task watches all deadlines, and exits when none is left.
@@ -447,24 +447,24 @@ class Transaction:
                 request = _encode(m.CommitRequest(txn_id))
                 answer = await self._client._ask(self._client._block("Commit"), request, TransactionError)
             else:
-                answer = await self._client._ask(self._client._block(PATH), self._whole(), TransactionError)
+                answer = await self._client._ask(self._client._block(PATH), self._encode_apply(), TransactionError)
             self.commit_ts = m.decode(m.CommitResponse, answer).commit_ts
         except ConnectionError as error:
             raise UnknownOutcomeError(f"nobody can say whether transaction {txn_id} was committed: {error}") from None
         except TransactionError as error:
-            self.commit_ts = await self._refused(error)
+            self.commit_ts = await self._handle_rejection(error)
         self._over = "it was committed"
         return self.commit_ts
 
-    def _whole(self) -> bytes:
+    def _encode_apply(self) -> bytes:
         try:
             return encode_apply(self.txn_id, self._changes)
         except m.MalformedError as error:
             raise TransactionError(str(error)) from None
 
-    async def _refused(self, error: TransactionError) -> int:
+    async def _handle_rejection(self, error: TransactionError) -> int:
         """Handle a rejected commit.  Return the `commit_ts` if an earlier attempt succeeded, and raise otherwise."""
-        kind, commit_ts = _kind(error)
+        kind, commit_ts = _read_error_kind(error)
         if kind == "STORAGE_ERROR" and self._staged:
             # The transaction is still open, and an earlier copy of the request may be in flight.  Abort it before reporting a failure.
             try:
@@ -472,7 +472,7 @@ class Transaction:
             except ConnectionError as lost:
                 raise UnknownOutcomeError(f"nobody can say whether transaction {self.txn_id} was committed: {lost}") from None
             except TransactionError as late:
-                kind, commit_ts = _kind(late)
+                kind, commit_ts = _read_error_kind(late)
                 if kind == "OUTCOME_UNKNOWN":
                     raise UnknownOutcomeError(str(late)) from None
         if commit_ts:
@@ -501,7 +501,7 @@ class Transaction:
             try:
                 await self._client._call("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
             except TransactionError as error:
-                if _kind(error)[0] == "OUTCOME_UNKNOWN":
+                if _read_error_kind(error)[0] == "OUTCOME_UNKNOWN":
                     raise UnknownOutcomeError(str(error)) from None
                 raise
         self._over = "it was aborted"
@@ -526,7 +526,7 @@ class Transaction:
                 await self.abort()
 
 
-def _kind(error: StatehouseError) -> tuple[str, int]:
+def _read_error_kind(error: StatehouseError) -> tuple[str, int]:
     """Return the error kind from the daemon's trailers, and the accompanying `commit_ts` or 0."""
     cause = error.__cause__
     fields = cause.fields if isinstance(cause, RpcError) else {}

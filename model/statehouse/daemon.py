@@ -83,15 +83,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
         prog="statehoused",
         description="A transactional state daemon.",
-        epilog="Settings are variables of the environment: "
+        epilog="Settings come from environment variables, with defaults in parentheses: "
         "STATEHOUSE_LISTEN_ADDR (127.0.0.1:50051), STATEHOUSE_DATA_DIR (./statehouse-data), STATEHOUSE_USE_MEMORY (0), "
         "STATEHOUSE_FSYNC_ON_COMMIT (1), STATEHOUSE_SNAPSHOT_INTERVAL (1000 commits), STATEHOUSE_TX_TIMEOUT_MS (30000), "
         "STATEHOUSE_STORAGE (log, or sqlite).",
     )
     parser.add_argument("--version", action="version", version=_build())
-    parser.add_argument("--supervise", action="store_true", help="begin the daemon again whenever it ends")
-    parser.add_argument("--restart-sec", type=_seconds, default=1.0, metavar="S", help="how long to wait before that (1)")
-    parser.add_argument("--memory-max", type=_size, metavar="SIZE", help="end it when it takes more, such as 2G; with --supervise")
+    parser.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
+    parser.add_argument("--restart-sec", type=_seconds, default=1.0, metavar="S", help="seconds to wait before a restart (default: 1)")
+    parser.add_argument("--memory-max", type=_size, metavar="SIZE", help="with --supervise, restart above this memory use, such as 2G")
     parser.add_argument("--until-stdin-ends", action="store_true", help=argparse.SUPPRESS)
     try:
         options = parser.parse_args(arguments)
@@ -150,7 +150,7 @@ async def _stop_on_signal(stop: trio.Event, *, task_status: trio.TaskStatus[None
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         task_status.started()
         async for number in signals:
-            _log(f"{signal.Signals(number).name}: ending as soon as open calls are answered")
+            _log(f"{signal.Signals(number).name}: shutting down once open calls are answered")
             stop.set()
 
 

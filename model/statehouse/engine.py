@@ -247,7 +247,7 @@ class Engine:
             UnknownOutcomeError: The transaction may already be committed.
             InvalidValueError: The value is not a JSON object.
         """
-        self._transactions.write(txn, _named(record), encode_value(value), trio.current_time())
+        self._transactions.write(txn, _normalize_key(record), encode_value(value), trio.current_time())
 
     def delete(self, txn: str, record: RecordKey) -> None:
         """Stage a delete.
@@ -255,7 +255,7 @@ class Engine:
         Raises:
             TransactionError: The transaction is unknown, expired or finished.
         """
-        self._transactions.write(txn, _named(record), None, trio.current_time())
+        self._transactions.write(txn, _normalize_key(record), None, trio.current_time())
 
     def abort(self, txn: str) -> None:
         """Discard a transaction's writes.  Calling this twice is harmless.
@@ -343,7 +343,7 @@ class Engine:
             self._write_at_once()
         else:
             self._flushing = True
-            self._give_turn()
+            self._wake_writer()
         return waiting
 
     def _write_at_once(self) -> None:
@@ -358,9 +358,9 @@ class Engine:
                 self.succeed(batch, transactions, None)
             self._batch = []
             self._hand_over()
-            self._keep()
+            self._start_snapshot_if_due()
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
-            self._give_up(error)
+            self._stop_after_defect(error)
 
     def _next_batch(self) -> list[_Waiting]:
         """Move all queued commits into a batch and return it."""
@@ -368,7 +368,7 @@ class Engine:
         self.begin_write(len(self._batch))
         return self._batch
 
-    def _give_turn(self) -> None:
+    def _wake_writer(self) -> None:
         """Wake the writer task, starting it if necessary."""
         if self._turn is None:
             self._turn = trio.Event()
@@ -378,14 +378,14 @@ class Engine:
     async def _write(self) -> None:
         """Run the writer loop.  If it fails or is cancelled, fail all waiting commits."""
         try:
-            await self._write_on()
+            await self._run_writer()
         except trio.Cancelled:  # the program is exiting because another task failed
-            self._dismiss("the daemon is stopping")
+            self._fail_waiting("the daemon is stopping")
             raise
         except Exception as error:  # noqa: BLE001  # raised by the engine's owner
-            self._give_up(error)
+            self._stop_after_defect(error)
 
-    async def _write_on(self) -> None:
+    async def _run_writer(self) -> None:
         while True:
             assert self._turn is not None
             await self._turn.wait()
@@ -397,7 +397,7 @@ class Engine:
             if self._queue:  # empty if the waiting commits were cancelled
                 await self._write_batch()
             self._hand_over()
-            self._keep()
+            self._start_snapshot_if_due()
 
     async def _write_batch(self) -> None:
         batch = self._next_batch()
@@ -494,23 +494,23 @@ class Engine:
             other, self._other = self._other, None
             reschedule(other)
         elif self._queue:
-            self._give_turn()
+            self._wake_writer()
 
     # ---- defects
 
-    def _give_up(self, error: Exception) -> None:
+    def _stop_after_defect(self, error: Exception) -> None:
         """Stop committing after an unexpected exception, and arrange for the exception to be raised."""
         what = f"{type(error).__name__}: {error}"
         if self.defect is None:
             self.defect = error
             self._log(f"defect: the engine failed, and commits nothing any more: {what}")
-        self._dismiss(f"the daemon has a defect, and ends ({what})")
+        self._fail_waiting(f"the daemon has a defect, and ends ({what})")
         if self.on_defect is not None:
             self.on_defect()
         else:
             spawn_system_task(_raise, error)
 
-    def _dismiss(self, why: str) -> None:
+    def _fail_waiting(self, why: str) -> None:
         """Reject future commits, fail all waiting ones, and wake any task that waits for the storage."""
         self._refusal = self._refusal or why
         batch, self._batch = self._batch, []
@@ -534,7 +534,7 @@ class Engine:
 
     # ---- snapshots
 
-    def _keep(self) -> None:
+    def _start_snapshot_if_due(self) -> None:
         """Start a snapshot if one is due."""
         interval = self.settings.snapshot_interval
         due = interval and self.commit_ts - self._snapshot_ts >= interval
@@ -551,7 +551,7 @@ class Engine:
             self._log(f"no snapshot at commit_ts {self.commit_ts}: {error}")
             self._snapshot_ts = self.commit_ts  # retry when the next snapshot is due
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
-            self._give_up(error)
+            self._stop_after_defect(error)
         finally:
             keeping, self._keeping = self._keeping, None
             keeping.set()
@@ -594,7 +594,7 @@ class Engine:
 
     def get(self, record: RecordKey) -> State:
         """Return the current state of a record."""
-        return state_of(self._records.cell(_named(record)))
+        return state_of(self._records.cell(_normalize_key(record)))
 
     def get_at_version(self, record: RecordKey, version: int) -> State:
         """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written.
@@ -603,7 +603,7 @@ class Engine:
             DamageError: The history is damaged.
             StorageError: The history cannot be read.
         """
-        record = _named(record)
+        record = _normalize_key(record)
         now = self._records.cell(record)
         if version == now.version:
             return state_of(now)
@@ -612,9 +612,9 @@ class Engine:
         try:
             found = self._storage.written(record, version)
         except OSError as error:
-            raise _unreadable(error) from error
+            raise _build_read_error(error) from error
         if found is None:
-            raise _lacks(record, version)
+            raise _build_missing_version_error(record, version)
         return state_of(Cell(found[0].value, version, found[1]))
 
     def list_keys(self, namespace: str, agent_id: str) -> list[str]:
@@ -652,21 +652,21 @@ class Engine:
                             del latest[key]
                     yield event
         except OSError as error:
-            raise _unreadable(error) from error
+            raise _build_read_error(error) from error
         for key, version in latest.items():
-            raise _lacks(RecordKey(*agent, key), version)
+            raise _build_missing_version_error(RecordKey(*agent, key), version)
 
 
 async def _raise(error: Exception) -> None:
     raise error
 
 
-def _lacks(record: RecordKey, version: int) -> DamageError:
+def _build_missing_version_error(record: RecordKey, version: int) -> DamageError:
     name = ":".join(record)[:200]
     return DamageError(f"the history is damaged: it lacks version {version} of {name!r}; restore the data directory from a copy")
 
 
-def _unreadable(error: OSError) -> StorageError:
+def _build_read_error(error: OSError) -> StorageError:
     return StorageError(f"the history cannot be read: {error}")
 
 
@@ -679,6 +679,6 @@ def _sqlite_storage() -> type[SqliteStorage]:
     return SqliteStorage
 
 
-def _named(record: RecordKey) -> RecordKey:
+def _normalize_key(record: RecordKey) -> RecordKey:
     """Return the record key with an empty namespace replaced by the default one."""
     return record if record.namespace else RecordKey(DEFAULT_NAMESPACE, record.agent_id, record.key)

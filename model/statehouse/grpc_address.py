@@ -18,5 +18,5 @@ def split_address(text: str) -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
     bare = host.removeprefix("[").removesuffix("]")
     if not colon or not bare or not (port.isascii() and port.isdigit()) or int(port) > 65535 or (":" in bare and bare == host):
-        raise AddressError(f"{text!r} is no address: write HOST:PORT, such as 127.0.0.1:50051 or [::1]:50051")
+        raise AddressError(f"{text!r} is not an address: write HOST:PORT, such as 127.0.0.1:50051 or [::1]:50051")
     return bare, int(port)

@@ -74,9 +74,9 @@ class Channel:
         self._begin(block, request)
         answers: list[bytes] = []
         while not self._ended:
-            answers += await self._some()
+            answers += await self._receive_messages()
         if len(answers) != 1:
-            raise LostError(f"the call ended well, with {len(answers)} answers instead of one")
+            raise LostError(f"the call returned OK with {len(answers)} responses instead of one")
         return answers[0]
 
     async def stream(self, block: bytes, request: bytes) -> AsyncGenerator[bytes, None]:
@@ -88,7 +88,7 @@ class Channel:
         """
         self._begin(block, request)
         while not self._ended:
-            for message in await self._some():
+            for message in await self._receive_messages():
                 yield message
 
     def _begin(self, block: bytes, request: bytes) -> None:
@@ -97,7 +97,7 @@ class Channel:
         self._body = bytearray()
         self._number = self._http.request(block, frame(request))
 
-    async def _some(self) -> list[bytes]:
+    async def _receive_messages(self) -> list[bytes]:
         """Exchange bytes with the server once, and return the messages that are now complete."""
         number = self._number
         messages: list[bytes] = []
@@ -109,7 +109,7 @@ class Channel:
             elif event.stream != number:  # type: ignore[union-attr]  # mypy does not narrow by `type(...) is`
                 continue
             elif type(event) is Data:
-                self._cut(event.data, messages)
+                self._split_messages(event.data, messages)
             elif type(event) is Reset:
                 raise LostError(f"the server gave the call up, with code {event.code}")
             elif type(event) is Fields and event.ended:
@@ -123,7 +123,7 @@ class Channel:
             raise LostError(f"the server does not speak HTTP/2 as it should: {self._http.over}")
         return messages
 
-    def _cut(self, data: bytes, messages: list[bytes]) -> None:
+    def _split_messages(self, data: bytes, messages: list[bytes]) -> None:
         """Buffer `data`, and append each message that is now complete to `messages`."""
         body: bytes | bytearray = data
         if self._body:

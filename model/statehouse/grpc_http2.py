@@ -60,7 +60,7 @@ WINDOW = 1 << 20
 """The receive window of each stream, in bytes."""
 CONNECTION_WINDOW = 4 << 20
 
-_cut = Struct("!HBBBL").unpack_from
+_unpack_frame_header = Struct("!HBBBL").unpack_from
 _pack = Struct("!HBBBL").pack
 _setting = Struct("!HL")
 _pair = Struct("!LL")
@@ -109,7 +109,7 @@ class Away:
 Event: TypeAlias = Fields | Data | Reset | Away
 
 
-class _Broken(Exception):  # noqa: N818  # never leaves this module
+class _ProtocolViolation(Exception):  # noqa: N818  # never leaves this module
     """A protocol violation by the peer, which ends the connection."""
 
     def __init__(self, code: int, text: str) -> None:
@@ -367,7 +367,7 @@ class Http2:
                     return events
             end = len(data)
             while end - at >= 9:
-                high, low, kind, flags, stream = _cut(data, at)
+                high, low, kind, flags, stream = _unpack_frame_header(data, at)
                 start = at + 9
                 stop = start + (high << 8 | low)
                 if stop > end and stop - start <= FRAME:
@@ -384,7 +384,7 @@ class Http2:
                         self._take_fields(stream, fields, flags & END_STREAM != 0, events)
                         continue
                 self._take(kind, flags, stream, payload, events)
-        except _Broken as broken:
+        except _ProtocolViolation as broken:
             self._goaway(broken.code, str(broken))
             self.over = str(broken)
         self._buffer = data[at:]
@@ -395,19 +395,19 @@ class Http2:
         """
         start = 0 if self._client else len(PREFACE)
         if not self._client and buffer[:start] != PREFACE[: len(buffer)]:
-            raise _Broken(PROTOCOL_ERROR, "this is a gRPC service, and what came is no HTTP/2")
+            raise _ProtocolViolation(PROTOCOL_ERROR, "this is a gRPC service, but the client did not send HTTP/2")
         if len(buffer) < start + 9:
             return 0
         if buffer[start + 3] != SETTINGS or buffer[start + 4] & ACK:
-            raise _Broken(PROTOCOL_ERROR, "the first frame is not SETTINGS")
+            raise _ProtocolViolation(PROTOCOL_ERROR, "the first frame is not SETTINGS")
         self.begun = True
         return start
 
     def _take(self, kind: int, flags: int, stream: int, payload: bytes, events: list[Event]) -> None:
         if len(payload) > FRAME:
-            raise _Broken(FRAME_SIZE_ERROR, f"a frame has more than {FRAME} bytes")
+            raise _ProtocolViolation(FRAME_SIZE_ERROR, f"a frame has more than {FRAME} bytes")
         if self._block is not None and (kind != CONTINUATION or stream != self._block[0]):
-            raise _Broken(PROTOCOL_ERROR, "another frame stands within a header block")
+            raise _ProtocolViolation(PROTOCOL_ERROR, "another frame interrupted a header block")
         if kind == HEADERS:
             payload = self._without_padding(flags, payload)
             if flags & WITH_PRIORITY:
@@ -417,7 +417,7 @@ class Http2:
             self._take_data(flags, stream, self._without_padding(flags, payload), len(payload), events)
         elif kind == CONTINUATION:
             if self._block is None:
-                raise _Broken(PROTOCOL_ERROR, "a header block goes on that has not begun")
+                raise _ProtocolViolation(PROTOCOL_ERROR, "a CONTINUATION frame has no preceding HEADERS frame")
             _, first, block = self._block
             self._take_block(flags, stream, first, block + payload, events)
         elif kind == WINDOW_UPDATE:
@@ -426,45 +426,45 @@ class Http2:
             self._take_settings(flags, stream, payload)
         elif kind == PING:
             if len(payload) != 8 or stream:
-                raise _Broken(FRAME_SIZE_ERROR, "a PING has not 8 bytes, or a stream")
+                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a PING frame must have 8 bytes and stream id 0")
             if not flags & ACK:
                 self.out += _frame(PING, ACK, 0, payload)
         elif kind == RST_STREAM:
             if len(payload) != 4:
-                raise _Broken(FRAME_SIZE_ERROR, "an RST_STREAM has not 4 bytes")
-            self._must_be_known(stream)
+                raise _ProtocolViolation(FRAME_SIZE_ERROR, "an RST_STREAM frame must have 4 bytes")
+            self._check_stream_id(stream)
             if self._streams.pop(stream, None) is not None:
                 events.append(Reset(stream, int.from_bytes(payload, "big")))
         elif kind == GOAWAY:
             if len(payload) < 8 or stream:
-                raise _Broken(FRAME_SIZE_ERROR, "a GOAWAY has less than 8 bytes, or a stream")
+                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a GOAWAY frame must have at least 8 bytes and stream id 0")
             last, code = int.from_bytes(payload[:4], "big") & LARGEST, int.from_bytes(payload[4:8], "big")
             events.append(Away(last, code, payload[8:].decode("utf-8", "replace")))
         elif kind == PUSH_PROMISE:
-            raise _Broken(PROTOCOL_ERROR, "a push, which nobody wants here")
+            raise _ProtocolViolation(PROTOCOL_ERROR, "server push is not supported")
 
-    def _must_be_known(self, stream: int) -> None:
+    def _check_stream_id(self, stream: int) -> None:
         """Reject a frame for a stream that was never opened.  A late frame for a closed stream is allowed."""
         begun = stream < self._next if self._client else stream <= self._last or self._leaving
         if not stream or not stream & 1 or not begun:
-            raise _Broken(PROTOCOL_ERROR, f"there has been no stream {stream}")
+            raise _ProtocolViolation(PROTOCOL_ERROR, f"stream {stream} was never opened")
 
     @staticmethod
     def _without_padding(flags: int, payload: bytes) -> bytes:
         if not flags & PADDED:
             return payload
         if not payload or payload[0] >= len(payload):
-            raise _Broken(PROTOCOL_ERROR, "a frame has more padding than bytes")
+            raise _ProtocolViolation(PROTOCOL_ERROR, "a frame has more padding than bytes")
         return payload[1 : len(payload) - payload[0]]
 
     def _take_data(self, flags: int, stream: int, data: bytes, size: int, events: list[Event]) -> None:
         """Handle a DATA frame.  `size` includes the padding, which counts for flow control."""
         state = self._streams.get(stream)
         if state is None:
-            self._must_be_known(stream)
+            self._check_stream_id(stream)
         self._granted -= size
         if self._granted < 0:
-            raise _Broken(FLOW_CONTROL_ERROR, "more data than the connection's window allows")
+            raise _ProtocolViolation(FLOW_CONTROL_ERROR, "more data than the connection's window allows")
         if self._granted < CONNECTION_WINDOW // 2:
             self._grant(0, CONNECTION_WINDOW - self._granted)
             self._granted = CONNECTION_WINDOW
@@ -494,7 +494,7 @@ class Http2:
 
     def _take_block(self, flags: int, stream: int, first: int, block: bytes, events: list[Event]) -> None:
         if len(block) > BLOCK_LIMIT:
-            raise _Broken(ENHANCE_YOUR_CALM, f"a header block has more than {BLOCK_LIMIT} bytes")
+            raise _ProtocolViolation(ENHANCE_YOUR_CALM, f"a header block has more than {BLOCK_LIMIT} bytes")
         if not flags & END_HEADERS:
             self._block = stream, first, block
             return
@@ -512,7 +512,7 @@ class Http2:
                 self.reset(stream, REFUSED_STREAM)
                 return
         elif state is None:
-            self._must_be_known(stream)
+            self._check_stream_id(stream)
             return
         elif state.remote_ended or not (ended or self._client):
             self.reset(stream, STREAM_CLOSED)
@@ -531,7 +531,7 @@ class Http2:
         try:
             pairs = self._decoder.decode(block, raw=True)
         except HPACKError as error:
-            raise _Broken(COMPRESSION_ERROR, f"a header block cannot be read: {error}") from None
+            raise _ProtocolViolation(COMPRESSION_ERROR, f"a header block cannot be read: {error}") from None
         fields: dict[bytes, bytes] = {}
         for name, value in ((bytes(name), bytes(value)) for name, value in pairs):
             fields[name] = fields[name] + b"," + value if name in fields else value
@@ -546,33 +546,33 @@ class Http2:
 
     def _take_window(self, stream: int, payload: bytes) -> None:
         if len(payload) != 4:
-            raise _Broken(FRAME_SIZE_ERROR, "a WINDOW_UPDATE has not 4 bytes")
+            raise _ProtocolViolation(FRAME_SIZE_ERROR, "a WINDOW_UPDATE frame must have 4 bytes")
         size = int.from_bytes(payload, "big") & LARGEST
         if stream == 0:
             self._room += size
             if not size or self._room > LARGEST:
-                raise _Broken(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"the connection's window grows by {size}")
+                raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"the connection's window grows by {size}")
             self._push_all()
             return
-        self._must_be_known(stream)
+        self._check_stream_id(stream)
         state = self._streams.get(stream)
         if state is None:
             return
         state.room += size
         if not size or state.room > LARGEST:
-            raise _Broken(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"a stream's window grows by {size}")
+            raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"a stream's window grows by {size}")
         if state.waiting is not None:
             self._push(stream, state)
 
     def _take_settings(self, flags: int, stream: int, payload: bytes) -> None:
         if stream or len(payload) % 6 or (flags & ACK and payload):
-            raise _Broken(FRAME_SIZE_ERROR, "a SETTINGS frame has a strange length, or a stream")
+            raise _ProtocolViolation(FRAME_SIZE_ERROR, "a SETTINGS frame has an invalid length or a non-zero stream id")
         if flags & ACK:
             return
         for name, value in _setting.iter_unpack(payload):
             if name == INITIAL_WINDOW_SIZE:
                 if value > LARGEST:
-                    raise _Broken(FLOW_CONTROL_ERROR, f"an initial window of {value} bytes")
+                    raise _ProtocolViolation(FLOW_CONTROL_ERROR, f"the initial window size {value} is too large")
                 for state in self._streams.values():
                     state.room += value - self._stream_room
                 self._stream_room = value
@@ -580,7 +580,7 @@ class Http2:
                 self._forget_table = True  # the encoder uses no table, but must still acknowledge a size change
             elif name == MAX_FRAME_SIZE:
                 if not FRAME <= value < 1 << 24:
-                    raise _Broken(PROTOCOL_ERROR, f"frames of {value} bytes")
+                    raise _ProtocolViolation(PROTOCOL_ERROR, f"the maximum frame size {value} is out of range")
                 self._frame = min(value, 1 << 18)
         self.out += _frame(SETTINGS, ACK, 0)
         self._push_all()

@@ -249,7 +249,7 @@ class _Connection:
         self._server = server
         self._socket = client
         self._calls: dict[int, _Call] = {}
-        self._usual: Mapping[bytes, bytes] | None = None
+        self._checked_headers: Mapping[bytes, bytes] | None = None
         self._unfinished = 0
         self._writing: trio.Event | None = None
         self._busy = False
@@ -345,7 +345,7 @@ class _Connection:
             self._data(Data(event.stream, b"", event.ended))
             return
         fields = event.fields
-        if fields is self._usual and not event.ended:  # the same header block as before, which already passed the checks
+        if fields is self._checked_headers and not event.ended:  # the same header block as before, which already passed the checks
             self._calls[event.stream] = _Call(event.stream, fields[b":path"], inf)
             return
         if not fields.get(b"content-type", b"").startswith(b"application/grpc") or fields.get(b":method") != b"POST":
@@ -373,7 +373,7 @@ class _Connection:
         if event.ended:
             self._data(Data(event.stream, b"", ended=True))
         elif timeout is None and not call.duplex:
-            self._usual = fields
+            self._checked_headers = fields
 
     def _data(self, event: Data) -> None:
         call = self._calls.get(event.stream)
@@ -483,7 +483,7 @@ class _Connection:
                         if eager:
                             self.push()
                         while len(http.out) > portion or http.waiting(stream) > portion:
-                            await self._progress()
+                            await self._wait_for_progress()
             except Exception as error:  # noqa: BLE001
                 self._fail(call, self._told(call, error))
             else:
@@ -491,7 +491,7 @@ class _Connection:
                 http.finish(stream, _DONE)
         self.push()
 
-    async def _progress(self) -> None:
+    async def _wait_for_progress(self) -> None:
         """Flush pending output.  If there is none, wait for input from the client, which may open its window."""
         if self.http.out:
             await self.flush()

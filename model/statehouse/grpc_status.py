@@ -75,7 +75,7 @@ def read_status(fields: Mapping[bytes, bytes]) -> RpcError | None:
     status = Status(int(code)) if code.isdigit() and int(code) in Status._value2member_map_ else Status.UNKNOWN
     message = unquote_to_bytes(fields.get(b"grpc-message", b"")).decode("utf-8", "replace")
     if not code:
-        message = f"the answer has no status of gRPC, but HTTP status {fields.get(b':status', b'?').decode('latin-1')}"
+        message = f"the response has no gRPC status, only HTTP status {fields.get(b':status', b'?').decode('latin-1')}"
     return RpcError(status, message, {name.decode("latin-1"): value.decode("latin-1") for name, value in fields.items()})
 
 
@@ -94,7 +94,7 @@ def read_timeout(field: bytes) -> float | None:
         return None
     digits, unit = field[:-1], field[-1:]
     if unit not in _UNITS or not digits.isdigit() or len(digits) > 8:
-        raise RpcError(Status.INVALID_ARGUMENT, f"grpc-timeout is {field!r}, which is no time: up to 8 digits and one of HMSmun")
+        raise RpcError(Status.INVALID_ARGUMENT, f"grpc-timeout is {field!r}, but must be up to 8 digits and one of H, M, S, m, u, n")
     return int(digits) * _UNITS[unit]
 
 

@@ -173,7 +173,7 @@ class _Monitor:
         return Verdict(self.name, Status.VALID, self.held)
 
 
-class _Sound(_Monitor):
+class _UndamagedDiskMonitor(_Monitor):
     """A monitor whose property no longer applies once a fault has damaged files."""
 
     def finish(self) -> Verdict:
@@ -195,10 +195,10 @@ class StartsAgain:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Starts(self.name)
+        return _StartsAgainMonitor(self.name)
 
 
-class _Starts(_Sound):
+class _StartsAgainMonitor(_UndamagedDiskMonitor):
     held = "no daemon refused its own files"
 
     def feed(self, event: Event) -> Verdict | None:
@@ -227,10 +227,10 @@ class IdleLosesNothing:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Idle(self.name, synced=self.synced)
+        return _IdleMonitor(self.name, synced=self.synced)
 
 
-class _Had(NamedTuple):
+class _LastCommit(NamedTuple):
     """A daemon's last observation of `committed` and `pending`, with its event index.  `sure` transactions must survive a crash."""
 
     committed: int
@@ -239,13 +239,13 @@ class _Had(NamedTuple):
     sure: int
 
 
-class _Idle(_Sound):
-    held = "no daemon came back with fewer transactions than it had to have, or with more than it can have"
+class _IdleMonitor(_UndamagedDiskMonitor):
+    held = "no daemon restarted with missing or extra transactions"
 
     def __init__(self, name: str, *, synced: bool) -> None:
         super().__init__(name)
         self.synced = synced
-        self.had: dict[str, _Had] = {}
+        self.had: dict[str, _LastCommit] = {}
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Observe):
@@ -253,13 +253,13 @@ class _Idle(_Sound):
                 return self.recovered(event, cast("int", event.values["recovered"]))
             if "committed" in event.values:
                 committed = cast("int", event.values["committed"])
-                self.had[event.host] = _Had(committed, cast("int", event.values["pending"]), event.index, committed)
+                self.had[event.host] = _LastCommit(committed, cast("int", event.values["pending"]), event.index, committed)
         elif isinstance(event, Incident) and event.kind == "power-loss" and event.host in self.had and not self.synced:
             self.had[event.host] = self.had[event.host]._replace(sure=0)
         return super().feed(event)
 
     def recovered(self, event: Observe, now: int) -> Verdict | None:
-        had, self.had[event.host] = self.had.get(event.host), _Had(now, 0, event.index, now)
+        had, self.had[event.host] = self.had.get(event.host), _LastCommit(now, 0, event.index, now)
         least, most = (had.sure, had.committed + had.pending) if had is not None else (0, 0)
         if self.damaged or least <= now <= most:
             return None
@@ -291,7 +291,7 @@ class DamageIsTold:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Told(self.name)
+        return _DamageMonitor(self.name)
 
 
 _DETECTABLE = {
@@ -302,8 +302,8 @@ _DETECTABLE = {
 """Kinds of fault that the daemon must notice, each described in the present and in the past tense."""
 
 
-class _Told(_Monitor):
-    held = "no daemon came back without transactions, as if it had them all, after one file was damaged"
+class _DamageMonitor(_Monitor):
+    held = "no daemon silently lost transactions after one file was damaged"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -321,7 +321,7 @@ class _Told(_Monitor):
             self.had[event.host] = now, now, event.index
             kind, time = self.strikes[0] if len(self.strikes) == 1 else ("", 0.0)
             if kind in _DETECTABLE and now < (before if kind == "bit-rot" else had) and event.values["storage"] == "log":
-                reason = f"{event.host} had {had} transactions, {_DETECTABLE[kind][1]}, and it came back with {now} as if that were all"
+                reason = f"{event.host} had {had} transactions, {_DETECTABLE[kind][1]}, and it came back with {now} and reported no loss"
                 lines = f"{time:.3f} s   {_DETECTABLE[kind][0]}", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
                 return Verdict(self.name, Status.INVALID, reason, Evidence("silent", lines, (), (index, event.index), (event.host,)))
         elif isinstance(event, Observe) and "committed" in event.values:
@@ -348,10 +348,10 @@ class ReplaysFinish:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Finishing(self.name, self.limit)
+        return _ReplaysFinishMonitor(self.name, self.limit)
 
 
-class _Finishing(_Monitor):
+class _ReplaysFinishMonitor(_Monitor):
     held = "no replay on a shared connection stalled, or had a message that is too large"
 
     def __init__(self, name: str, limit: int) -> None:
@@ -389,11 +389,11 @@ class GoneWhole:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Gone(self.name)
+        return _GoneWholeMonitor(self.name)
 
 
-class _Gone(_Monitor):
-    held = "nobody saw anything of a transaction that was abandoned, or had failed"
+class _GoneWholeMonitor(_Monitor):
+    held = "no client saw any part of an abandoned or failed transaction"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -436,11 +436,11 @@ class AllOrNothing:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Parts(self.name)
+        return _AllOrNothingMonitor(self.name)
 
 
-class _Parts(_Monitor):
-    held = "nobody saw only a part of a transaction, or one twice"
+class _AllOrNothingMonitor(_Monitor):
+    held = "no client saw a partial or duplicated transaction"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -464,7 +464,7 @@ class _Parts(_Monitor):
                     return self.invalid("part", self.differs(agent, entry, changes), operation)
                 if places.setdefault(number, entry.commit_ts) != entry.commit_ts:
                     both = f"{places[number]} and {entry.commit_ts}"
-                    reason = f"transaction {number} stands twice in the history of {agent}, with commit_ts {both}"
+                    reason = f"transaction {number} appears twice in the history of {agent}, with commit_ts {both}"
                     return self.invalid("twice", reason, operation)
         if operation.function == "audit":
             return self.across(operation, found)
@@ -519,11 +519,11 @@ class NoGaps:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Gaps(self.name)
+        return _NoGapsMonitor(self.name)
 
 
-class _Gaps(_Monitor):
-    held = "no history has a gap, or goes back"
+class _NoGapsMonitor(_Monitor):
+    held = "no history has a gap or is out of order"
 
     def look(self, operation: Operation) -> Verdict | None:
         for agent, history in histories(operation):
@@ -554,11 +554,11 @@ class ReplayIsState:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _OneHistory(self.name)
+        return _ReplayIsStateMonitor(self.name)
 
 
-class _OneHistory(_Monitor):
-    held = "nobody saw another history than others, or a state to which it does not lead"
+class _ReplayIsStateMonitor(_Monitor):
+    held = "all clients saw the same history, and the state matches it"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -568,10 +568,10 @@ class _OneHistory(_Monitor):
         for seen in all_seen(operation):
             before, by = self.known.setdefault((seen.record, seen.version), (seen, operation))
             if before != seen:
-                shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_written(before)}"
+                shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe(before)}"
                 if by is operation:
-                    return self.invalid("rewritten", f"{shows}, and as {_written(seen)}", operation)
-                return self.invalid("rewritten", f"{shows}, and {operation.who}'s {operation.function} as {_written(seen)}", by, operation)
+                    return self.invalid("rewritten", f"{shows}, and as {_describe(seen)}", operation)
+                return self.invalid("rewritten", f"{shows}, and {operation.who}'s {operation.function} as {_describe(seen)}", by, operation)
         return self.agree(operation) if operation.function == "audit" and operation.ok else None
 
     def agree(self, operation: Operation) -> Verdict | None:
@@ -579,8 +579,8 @@ class _OneHistory(_Monitor):
         for state in states(operation):
             expected = replayed.get(state.record, Seen(state.record, 0, None, 0))
             if state != expected:
-                now = f"is at version {state.version}, {_written(state)}" if state.version else "was never written"
-                ended = f"ends with version {expected.version}, {_written(expected)}" if expected.version else "is empty"
+                now = f"is at version {state.version}, {_describe(state)}" if state.version else "was never written"
+                ended = f"ends with version {expected.version}, {_describe(expected)}" if expected.version else "is empty"
                 reason = f"{state.record} {now}, and its history {ended}"
                 return self.invalid("state", reason, operation)
         exist = [state.record for state in states(operation) if state.number is not None]
@@ -591,7 +591,7 @@ class _OneHistory(_Monitor):
         return None
 
 
-def _written(seen: Seen) -> str:
+def _describe(seen: Seen) -> str:
     """Describe the value and `commit_ts` of a record version."""
     return f"{'without a value' if seen.number is None else f'number {seen.number}'} (commit_ts {seen.commit_ts})"
 
@@ -609,10 +609,10 @@ class ReadsGoOn:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Reads(self.name)
+        return _ReadsMonitor(self.name)
 
 
-class _Reads(_Sound):
+class _ReadsMonitor(_UndamagedDiskMonitor):
     held = "no read was refused, or left without an answer because of a full disk"
 
     def __init__(self, name: str) -> None:
@@ -718,7 +718,7 @@ class Serializable:
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Convert the operations to list-append transactions, and return the verdict on those."""
-        replayed = [(operation, _lists(operation)) for operation in operations]
+        replayed = [(operation, _collect_changes(operation)) for operation in operations]
         lists: dict[str, tuple[int, ...]] = dict.fromkeys(RECORDS, ())
         for _, own in replayed:
             for record, shown_to in own.items():
@@ -743,7 +743,7 @@ class Serializable:
         return Verdict(self.name, verdict.status, verdict.reason, verdict.evidence)
 
 
-def _lists(operation: Operation) -> dict[str, tuple[int, ...]]:
+def _collect_changes(operation: Operation) -> dict[str, tuple[int, ...]]:
     """Return, for each replayed record, the numbers of the transactions that changed it.  A delete is a negative number."""
     found: dict[str, list[int]] = {}
     for _, history in histories(operation):

@@ -353,7 +353,7 @@ def _fill(wire: Any, message: object) -> None:
             try:
                 setattr(wire, name, kind(value) if isinstance(value, int) else value)
             except (TypeError, ValueError):
-                raise MalformedError(f"{value!r:.60} is no number of 64 bits without a sign") from None
+                raise MalformedError(f"{value!r:.60} is not an unsigned 64-bit integer") from None
 
 
 def _extend(container: Any, kind: type[Any], items: Iterable[Any]) -> None:

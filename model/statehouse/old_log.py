@@ -72,5 +72,5 @@ class OldLog(msgspec.Struct, frozen=True):
             transactions = list(chain.from_iterable(map(_decode_batch, found.records[1:])))
             check_order(transactions, head.base + 1)
         except ValueError as error:
-            raise DamageError(f"{path} is whole, but makes no sense: {error}; {ADVICE}") from error
+            raise DamageError(f"{path} has valid checksums but invalid content: {error}; {ADVICE}") from error
         return cls(head.base, transactions, f"{path}: dropped the {rest} bytes of a write that never ended" if rest else "")

@@ -129,7 +129,7 @@ def encode_value(value: dict[str, Any]) -> bytes:
     except RecursionError:
         raise InvalidValueError(f"the value is nested more than {MAX_DEPTH} deep") from None
     except (TypeError, ValueError, OverflowError) as error:
-        raise InvalidValueError(f"the value is no JSON object: {error}") from None
+        raise InvalidValueError(f"the value is not a JSON object: {error}") from None
     return text
 
 

@@ -105,7 +105,7 @@ class DirectoryLock:
         foreign = [name for name in names if name not in FILES and name != "lost+found"]
         if foreign:
             raise DirectoryError(
-                f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to an empty one"
+                f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to an empty directory"
             )
 
 

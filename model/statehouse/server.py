@@ -99,14 +99,14 @@ class Service:
         methods: dict[str, Method] = {
             "Health": _prompt(m.Empty, lambda _: m.HealthResponse("ok")),
             "Version": _prompt(m.Empty, lambda _: self._version),
-            "BeginTransaction": _prompt(m.BeginRequest, lambda asked: m.BeginResponse(self.engine.begin(asked.timeout_ms))),
+            "BeginTransaction": _prompt(m.BeginRequest, lambda request: m.BeginResponse(self.engine.begin(request.timeout_ms))),
             "Write": Prompt(self._write),
             "Delete": _prompt(m.DeleteRequest, self._delete),
             "Commit": Lasting(self._commit),
             "Abort": _prompt(m.AbortRequest, self._abort),
-            "GetState": _prompt(m.ReadRequest, lambda asked: _state(self.engine.get(_record(asked)))),
-            "GetStateAtVersion": _prompt(m.ReadRequest, lambda asked: _state(self.engine.get_at_version(_record(asked), asked.version))),
-            "ListKeys": _prompt(m.ScanRequest, lambda asked: m.KeysResponse(self.engine.list_keys(asked.namespace, asked.agent_id))),
+            "GetState": _prompt(m.ReadRequest, lambda request: _state(self.engine.get(_record(request)))),
+            "GetStateAtVersion": _prompt(m.ReadRequest, lambda read: _state(self.engine.get_at_version(_record(read), read.version))),
+            "ListKeys": _prompt(m.ScanRequest, lambda request: m.KeysResponse(self.engine.list_keys(request.namespace, request.agent_id))),
             "ScanPrefix": Prompt(self._scan),
             "Replay": Streaming(self._replay),
         }
@@ -114,60 +114,60 @@ class Service:
         return {**paths, PATH: Lasting(self._apply)}
 
     def _write(self, data: bytes) -> bytes:
-        asked = m.decode(m.WriteRequest, data)
-        value = {} if asked.value is None else asked.value
-        check_readable(asked.txn_id, asked.key, value, len(data))
-        self.engine.write(asked.txn_id, _record(asked), value)
+        request = m.decode(m.WriteRequest, data)
+        value = {} if request.value is None else request.value
+        check_readable(request.txn_id, request.key, value, len(data))
+        self.engine.write(request.txn_id, _record(request), value)
         return m.encode(m.Empty())
 
-    def _delete(self, asked: m.DeleteRequest) -> m.Empty:
-        self.engine.delete(asked.txn_id, _record(asked))
+    def _delete(self, request: m.DeleteRequest) -> m.Empty:
+        self.engine.delete(request.txn_id, _record(request))
         return m.Empty()
 
     def _commit(self, data: bytes, reply: Reply) -> None:
         txn_id = m.decode(m.CommitRequest, data).txn_id
-        self._once(txn_id, lambda told: self.engine.submit(txn_id, told), reply)
+        self._start_commit(txn_id, lambda told: self.engine.submit(txn_id, told), reply)
 
     def _apply(self, data: bytes, reply: Reply) -> None:
         txn_id, changes = decode_apply(data)
         writes = {RecordKey(namespace or DEFAULT_NAMESPACE, agent, key): value for namespace, agent, key, value in changes}
-        self._once(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
+        self._start_commit(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
 
-    def _once(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
+    def _start_commit(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
         """Start a commit.  If the same transaction is already being committed, wait for that attempt's result first."""
         others = self._commits.get(txn_id)
         if others is not None:
-            others.append(lambda: self._again(txn_id, commit, reply))
+            others.append(lambda: self._retry_commit(txn_id, commit, reply))
             return
         self._commits[txn_id] = []
 
         def told(result: int | Exception) -> None:
             reply(result if isinstance(result, Exception) else m.encode(m.CommitResponse(result)))
-            self._decided(txn_id)
+            self._resume_duplicates(txn_id)
 
         try:
             commit(told)
         except Exception:
-            self._decided(txn_id)
+            self._resume_duplicates(txn_id)
             raise
 
-    def _again(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
+    def _retry_commit(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
         try:
-            self._once(txn_id, commit, reply)
+            self._start_commit(txn_id, commit, reply)
         except Exception as error:  # noqa: BLE001  # the client receives the error
             reply(error)
 
-    def _decided(self, txn_id: str) -> None:
+    def _resume_duplicates(self, txn_id: str) -> None:
         for other in self._commits.pop(txn_id, ()):
             other()
 
-    def _abort(self, asked: m.AbortRequest) -> m.Empty:
-        self.engine.abort(asked.txn_id)
+    def _abort(self, request: m.AbortRequest) -> m.Empty:
+        self.engine.abort(request.txn_id)
         return m.Empty()
 
     def _scan(self, data: bytes) -> bytes | Callable[[], bytes]:
-        asked = m.decode(m.ScanRequest, data)
-        cells = self.engine.cells(asked.namespace, asked.agent_id, asked.prefix)
+        request = m.decode(m.ScanRequest, data)
+        cells = self.engine.cells(request.namespace, request.agent_id, request.prefix)
 
         def answer() -> bytes:
             found = ((key, state_of(cell)) for key, cell in cells)
@@ -176,8 +176,8 @@ class Service:
         return answer if sum(len(cell.value or b"") for _, cell in cells) > LARGE else answer()
 
     async def _replay(self, data: bytes) -> AsyncGenerator[bytes, None]:
-        asked = m.decode(m.ReplayRequest, data)
-        async with aclosing(self.engine.replay(asked.namespace, asked.agent_id, asked.start_ts, asked.end_ts)) as events:
+        request = m.decode(m.ReplayRequest, data)
+        async with aclosing(self.engine.replay(request.namespace, request.agent_id, request.start_ts, request.end_ts)) as events:
             async for event in events:
                 found = m.ReplayEvent(event.txn_id, event.commit_ts, [m.Operation(*operation) for operation in event.operations])
                 encode = partial(m.encode_event_parts, found, self.event_limit)
@@ -185,8 +185,8 @@ class Service:
                     yield part
 
 
-def _record(asked: Any) -> RecordKey:
-    return RecordKey(asked.namespace, asked.agent_id, asked.key)
+def _record(request: Any) -> RecordKey:
+    return RecordKey(request.namespace, request.agent_id, request.key)
 
 
 def _state(state: State) -> m.StateResponse:

@@ -49,13 +49,13 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
             name = f"STATEHOUSE_{field.name.upper()}"
             text = environment.get(name, "").strip()
             if text:
-                values[field.name] = _parsed(name, text, field.type)
+                values[field.name] = _parse_value(name, text, field.type)
         if values.get("storage", "log") not in KINDS:
             raise SettingsError(f"STATEHOUSE_STORAGE is {values['storage']!r}: it can be {' or '.join(KINDS)}")
         return cls(**values)  # type: ignore[arg-type]
 
 
-def _parsed(name: str, text: str, kind: object) -> object:
+def _parse_value(name: str, text: str, kind: object) -> object:
     if kind is bool:
         if text.lower() not in ("0", "1", "false", "true"):
             raise SettingsError(f"{name} is {text[:40]!r}: it can be 0 or 1")

@@ -64,7 +64,7 @@ def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
             parts.append(_text(entries)[1:-1])
             entries = {}
         if owner != agent:
-            agent, name = owner, ":".join(map(_escaped, owner))
+            agent, name = owner, ":".join(map(_escape, owner))
         entries[f"{name}:{key}"] = _Entry(_DELETED if cell.value is None else msgspec.Raw(cell.value), cell.version, cell.commit_ts)
     if entries:
         parts.append(_text(entries)[1:-1])
@@ -93,16 +93,16 @@ def decode_snapshot(data: bytes, commit_ts: int) -> Records:
         namespace, agent_id, key = name.split(":", 2)
         value = bytes(entry.value)
         cell = Cell(None if value == b"null" else value, entry.version, entry.commit_ts)
-        records.put(RecordKey(_unescaped(namespace), _unescaped(agent_id), key), cell)
+        records.put(RecordKey(_unescape(namespace), _unescape(agent_id), key), cell)
     records.commit_ts = found.commit_ts
     return records
 
 
-def _escaped(name: str) -> str:
+def _escape(name: str) -> str:
     return name.replace("%", "%25").replace(":", "%3A")
 
 
-def _unescaped(name: str) -> str:
+def _unescape(name: str) -> str:
     return name.replace("%3A", ":").replace("%25", "%")
 
 

@@ -66,7 +66,7 @@ class EventLog:
     def open(self, committed: int) -> None:
         """Open the archives and the log.  See `Storage.open`."""
         make_directory(self._history)
-        archives = _chain(self._found())
+        archives = _select_archives(self._found())
         end = archives[-1][1] if archives else 0
         old = self._directory.with_name("events.wal")
         if old.exists():
@@ -75,7 +75,7 @@ class EventLog:
         def accept(log: SegmentedLog) -> None:
             if archives and not log.report.segments:
                 raise DamageError(f"{self._directory} is missing, but there are older events in {self._history}: {ADVICE}")
-            self._take_in(log, end)
+            self._load_log(log, end)
             check_committed(self._directory, self.last, committed)
 
         try:
@@ -90,7 +90,7 @@ class EventLog:
     def _found(self) -> list[Span]:
         return sorted((int(match[1]), int(match[2])) for path in self._history.iterdir() if (match := _NAME.fullmatch(path.name)))
 
-    def _take_in(self, log: SegmentedLog, archived: int) -> None:
+    def _load_log(self, log: SegmentedLog, archived: int) -> None:
         """Load the log's transactions after number `archived`.
 
         Raises:
@@ -317,7 +317,7 @@ class EventLog:
         small = archives[place:]
         if len(small) >= self.merge_at:
             with suppress(DamageError):  # leave a damaged archive alone, because reading it reports the damage
-                transactions = list(self._all_of(small))
+                transactions = list(self._read_archives(small))
                 merged = (small[0][0], small[-1][1])
                 replace_ordinary(self._path(merged), encode_archive(transactions))
                 self._view = ((*archives[:place], merged), tail)
@@ -328,7 +328,7 @@ class EventLog:
     def _is_small(self, span: Span) -> bool:
         return span[1] - span[0] < 5000 and self._path(span).stat().st_size < LARGE
 
-    def _all_of(self, archives: Sequence[Span]) -> Iterator[Transaction]:
+    def _read_archives(self, archives: Sequence[Span]) -> Iterator[Transaction]:
         for span in archives:
             archive = self._archive(span)
             assert archive is not None, "only merging replaces archives"
@@ -341,7 +341,7 @@ class EventLog:
                 self._log.close()
 
 
-def _chain(archives: Sequence[Span]) -> tuple[Span, ...]:
+def _select_archives(archives: Sequence[Span]) -> tuple[Span, ...]:
     """Return the archives that cover consecutive events from 1 on.  If two start at the same event, use the longer one.
 
     The other archives were merged into longer ones.

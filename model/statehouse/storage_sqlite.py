@@ -59,7 +59,7 @@ class SqliteStorage:
 
     def open(self, committed: int) -> None:
         """Open the database.  See `Storage.open`."""
-        with self._errors():
+        with self._translate_errors():
             self._writer = database = connect(str(self._path))
             # Closing normally checkpoints the WAL.  Prevent that until all checks pass, so that a rejected database stays unchanged.
             database.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
@@ -196,7 +196,7 @@ class SqliteStorage:
             portion = self._rows(query, f"[{','.join(map(str, wanted))}]")
             for commit_ts, item in zip_longest(wanted, portion):
                 if item is None or sum((write.namespace, write.agent_id) == agent for write in item.operations) != writes[commit_ts]:
-                    raise self._lacks(f"transaction {commit_ts}")
+                    raise self._build_missing_error(f"transaction {commit_ts}")
             yield portion
 
     def _writes(self, agent: Agent) -> dict[int, int]:
@@ -210,11 +210,11 @@ class SqliteStorage:
             versions = versions + 1 if key == last else 1
             last = key
             if version != versions:
-                raise self._lacks(f"version {versions} of {key!r}")
+                raise self._build_missing_error(f"version {versions} of {key!r}")
             found[commit_ts] = found.get(commit_ts, 0) + 1
         return found
 
-    def _lacks(self, what: str) -> DamageError:
+    def _build_missing_error(self, what: str) -> DamageError:
         return DamageError(f"{self._path} is damaged: it lacks {what[:200]}; restore the directory from a copy")
 
     def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
@@ -233,7 +233,7 @@ class SqliteStorage:
         """Make all commits durable."""
         if not self._synced:
             assert self._writer is not None
-            with self._errors():
+            with self._translate_errors():
                 self._writer.execute("pragma wal_checkpoint(full)")
 
     def archive(self, commit_ts: int) -> None:  # noqa: ARG002  # all transactions become durable
@@ -265,13 +265,13 @@ class SqliteStorage:
     @contextmanager
     def _reader(self) -> Iterator[apsw.Connection]:
         """Borrow a read connection for exclusive use."""
-        with self._errors():
+        with self._translate_errors():
             database = self._readers.pop() if self._readers else connect(str(self._path), flags=apsw.SQLITE_OPEN_READONLY)
             yield database
             self._readers.append(database)
 
     @contextmanager
-    def _errors(self) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         """Convert SQLite's exceptions into those that `Storage` specifies."""
         try:
             yield

@@ -127,9 +127,9 @@ class Transactions:
         if txn_id in self._staged:
             return
         if txn_id in self._committed or txn_id in self._failed:
-            raise self._ended(txn_id)
+            raise self._explain_not_open(txn_id)
         staged = Staged(txn_id, now + timeout)
-        self._take(staged, OVERHEAD)
+        self._reserve(staged, OVERHEAD)
         self._staged[txn_id] = staged
         heappush(self._deadlines, (now + timeout, txn_id))
 
@@ -142,12 +142,12 @@ class Transactions:
         """
         staged = self._staged.get(txn_id)
         if staged is None:
-            raise self._ended(txn_id)
+            raise self._explain_not_open(txn_id)
         if staged.committing:
             raise Finished(f"transaction {txn_id} is being committed")
         if now > staged.deadline:
             self.expire(now)
-            raise self._ended(txn_id)
+            raise self._explain_not_open(txn_id)
         return staged
 
     def write(self, txn_id: str, record: RecordKey, value: bytes | None, now: float) -> None:
@@ -167,7 +167,7 @@ class Transactions:
             check_number(txn_id, len(staged.writes) + 1)
         if self.held + more > MOST_HELD:
             self.expire(now)
-        self._take(staged, more)
+        self._reserve(staged, more)
         staged.writes[record] = value
 
     def whole(self, txn_id: str, writes: dict[RecordKey, bytes | None]) -> Staged:
@@ -178,22 +178,22 @@ class Transactions:
             TooLarge: The transaction exceeds a size limit.
         """
         if txn_id in self._committed or txn_id in self._failed:
-            raise self._ended(txn_id)
+            raise self._explain_not_open(txn_id)
         if txn_id in self._staged:
-            raise Finished(f"transaction {txn_id} is under way: its writes come one by one, and then the commit")
+            raise Finished(f"transaction {txn_id} is already open; finish it with Commit, or give Apply a new id")
         staged = Staged(txn_id, inf)
         size = OVERHEAD
         for record, value in writes.items():
             size += _size(record, value)
-        self._take(staged, size)
+        self._reserve(staged, size)
         staged.writes = writes
         self._staged[txn_id] = staged
         return staged
 
-    def _take(self, staged: Staged, size: int) -> None:
+    def _reserve(self, staged: Staged, size: int) -> None:
         """Add `size` bytes to a transaction's size, or raise TooLarge if that exceeds a limit."""
         if staged.size + size > MOST_BYTES:
-            raise TooLarge(f"transaction {staged.txn_id} would have more than {MOST_BYTES} bytes, which is the most for one: use several")
+            raise TooLarge(f"transaction {staged.txn_id} would have more than {MOST_BYTES} bytes, which is the limit: split it up")
         if self.held + size > MOST_HELD:
             raise TooLarge(f"all open transactions together have {MOST_HELD} bytes, which is the limit: try again when some have ended")
         staged.size += size
@@ -267,7 +267,7 @@ class Transactions:
 
     def refuse(self, txn_id: str) -> None:
         """Record a rejected whole transaction as aborted, so that a late duplicate is rejected too."""
-        self._note(txn_id, "aborted")
+        self._record_failure(txn_id, "aborted")
 
     def forget(self, txn_id: str) -> None:
         """Drop a whole transaction without recording an outcome, so that it can be sent again."""
@@ -275,15 +275,15 @@ class Transactions:
 
     def _fail(self, txn_id: str, how: str) -> None:
         self.held -= self._staged.pop(txn_id).size
-        self._note(txn_id, how)
+        self._record_failure(txn_id, how)
 
-    def _note(self, txn_id: str, how: str) -> None:
+    def _record_failure(self, txn_id: str, how: str) -> None:
         self._failed[txn_id] = how
         if len(self._failed) > 2 * REMEMBERED_FAILED:
             for old in tuple(islice(self._failed, len(self._failed) - REMEMBERED_FAILED)):
                 del self._failed[old]
 
-    def _ended(self, txn_id: str) -> TransactionError | UnknownOutcomeError:
+    def _explain_not_open(self, txn_id: str) -> TransactionError | UnknownOutcomeError:
         """Return the error for a request on a transaction that is not open."""
         if txn_id in self._committed:
             return AlreadyCommitted(txn_id, self._committed[txn_id])
@@ -309,7 +309,7 @@ def check_number(txn_id: str, records: int) -> None:
         TooLarge: `records` exceeds `MOST_RECORDS`.
     """
     if records > MOST_RECORDS:
-        raise TooLarge(f"transaction {txn_id} would write more than {MOST_RECORDS} records, which is the most for one: use several")
+        raise TooLarge(f"transaction {txn_id} would write more than {MOST_RECORDS} records, which is the limit: split it up")
 
 
 def _size(record: RecordKey, value: bytes | None) -> int:

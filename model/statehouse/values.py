@@ -28,8 +28,8 @@ MOST = 50_000
 _OBJECT, _LIST = 3, 2
 """Levels that an object takes (Struct, entry, Value), and a list (ListValue, Value)."""
 
-_DEEP_OBJECTS = "the value is nested too deeply: about 30 objects may lie within each other"
-_DEEP_LISTS = "the value is nested too deeply: about 45 lists may lie within each other"
+_DEEP_OBJECTS = "the value is nested too deeply: the limit is about 30 levels of objects"
+_DEEP_LISTS = "the value is nested too deeply: the limit is about 45 levels of lists"
 
 
 class MalformedError(ValueError):
@@ -80,7 +80,7 @@ def check_text(text: object) -> str:
                 return text
         except UnicodeEncodeError:
             pass
-    raise MalformedError(f"{text!r:.60} is no text that UTF-8 can hold")
+    raise MalformedError(f"{text!r:.60} is not a string that UTF-8 can encode")
 
 
 def write_object(struct: Any, value: Mapping[str, Json], room: int = DEPTH) -> None:
@@ -90,7 +90,7 @@ def write_object(struct: Any, value: Mapping[str, Json], room: int = DEPTH) -> N
         MalformedError: the value is not a JSON object, or is nested too deeply.
     """
     if type(value) is not dict and not isinstance(value, Mapping):
-        raise MalformedError(f"{value!r:.60} is no JSON object: a value is a dictionary")
+        raise MalformedError(f"{value!r:.60} is not a JSON object: pass a dictionary")
     if room < _OBJECT:
         raise MalformedError(_DEEP_OBJECTS)
     struct.SetInParent()
@@ -120,7 +120,7 @@ def _write_value(target: Any, value: Json, room: int) -> None:
     elif isinstance(value, Mapping):
         write_object(target.struct_value, value, room)
     else:
-        raise MalformedError(f"{value!r:.60} is no JSON: values hold objects, lists, text, numbers, true, false and null")
+        raise MalformedError(f"{value!r:.60} is not JSON: values hold objects, lists, text, numbers, true, false and null")
 
 
 def _to_double(value: float) -> float:
@@ -129,7 +129,7 @@ def _to_double(value: float) -> float:
     except OverflowError:
         double = inf
     if not isfinite(double):
-        raise MalformedError(f"{value!r:.60} is no number of JSON that a double can hold")
+        raise MalformedError(f"{value!r:.60} is not a finite number in the range of a double")
     if double != value:
         raise MalformedError(f"{value} would be stored as {double:.0f}, since numbers are doubles: give it as text")
     return double
@@ -170,7 +170,7 @@ class _Reader:
                 raise MalformedError(_DEEP_LISTS)
             return [self._read_value(inner, room - _LIST) for inner in self._count(found.values)]
         if kind == "number_value" and not isfinite(found):
-            raise MalformedError(f"{found} is no number of JSON")
+            raise MalformedError(f"{found} is not a finite number")
         return found
 
     def _count(self, items: Sequence[Any]) -> Sequence[Any]:

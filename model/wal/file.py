@@ -98,17 +98,17 @@ class WalFile:
         header = Header.decode(data)
         if header is None and files:
             why = "its header cannot be read" if data else "it is missing"
-            raise self._refusal(Damage(self._path, 0, f"{why}, and {next(iter(files.values()))} follows it", 1))
+            raise self._build_error(Damage(self._path, 0, f"{why}, and {next(iter(files.values()))} follows it", 1))
         if data.startswith(framing.MAGIC) or (header is None and MAGIC not in data):
-            records = self._earlier(data)
+            records = self._read_old_format(data)
             await self.replace(records)
             return records
         if header is None:
-            raise self._refusal(Damage(self._path, 0, "the header cannot be read", 1))
-        forgotten = [files.pop(epoch) for epoch in list(files) if epoch <= header.epoch]
+            raise self._build_error(Damage(self._path, 0, "the header cannot be read", 1))
+        obsolete = [files.pop(epoch) for epoch in list(files) if epoch <= header.epoch]
         records = tuple(await self._read(header, data, files))
         await self.sync()
-        for name in forgotten:  # left by a crash during `replace`
+        for name in obsolete:  # left by a crash during `replace`
             await self._disk.remove(name)
         await self._disk.fsync_directory(_folder(self._path))
         return records
@@ -121,22 +121,22 @@ class WalFile:
             following = later.pop(segment.epoch + 1, None)
             if following is None and later:
                 what = f"it is missing, and {next(iter(later.values()))} follows it"
-                raise self._refusal(Damage(self._named(segment.epoch + 1), 0, what))
-            behind = await self._disk.read(following) if following is not None else b""
-            successor = Header.decode(behind)
+                raise self._build_error(Damage(self._path_for_epoch(segment.epoch + 1), 0, what))
+            next_data = await self._disk.read(following) if following is not None else b""
+            successor = Header.decode(next_data)
             if following is not None and successor is None:
-                raise self._refusal(Damage(following, 0, "the header cannot be read"))
+                raise self._build_error(Damage(following, 0, "the header cannot be read"))
             segment.until = successor and successor.first
             found = survey(data, segment.first, segment.seed, segment.until)
             damaged = judge(segment, data, found)
             if damaged:
-                raise self._refusal(*damaged)
+                raise self._build_error(*damaged)
             segment.stretches = found.stretches
             records += (record for _, record in segment.records(data, 0))
             if following is None or successor is None:
                 break
             self._files.append(following)
-            segment, data = Segment(Path(following), segment.epoch + 1, successor.first), behind
+            segment, data = Segment(Path(following), segment.epoch + 1, successor.first), next_data
         if found.end < len(data):
             await self._disk.truncate(self._files[-1], found.end)
         if found.stretches:
@@ -145,14 +145,14 @@ class WalFile:
         self._epoch, self._end, self._next = segment.epoch, found.end, found.next
         return records
 
-    def _named(self, epoch: int) -> str:
+    def _path_for_epoch(self, epoch: int) -> str:
         """Return the name of the file with this epoch.  The first file is not named this way."""
         return f"{self._path.removesuffix('.wal')}-{epoch:010d}.wal"
 
-    def _refusal(self, *damaged: Damage) -> DamageError:
+    def _build_error(self, *damaged: Damage) -> DamageError:
         return DamageError(f"{damaged[0]}; {ADVICE}", damaged)
 
-    def _earlier(self, data: bytes) -> tuple[bytes, ...]:
+    def _read_old_format(self, data: bytes) -> tuple[bytes, ...]:
         """Return the records of a file in format version 1."""
         found = framing.scan(data)
         if found.ending is framing.Ending.CORRUPT:
@@ -169,21 +169,21 @@ class WalFile:
         """
         if self._end < 0:
             raise OSError(errno.EIO, "the log must be recovered first", self._path)
-        frame = self._frames((record,))
+        frame = self._encode_frames((record,))
         if self._end > FIRST_FRAME and self._end + len(frame) > self._segment_size:
-            await self._go_on()
-            frame = self._frames((record,))
+            await self._start_next_file()
+            frame = self._encode_frames((record,))
         # Write at an explicit offset, not at the end of the file, because the checksum is valid only at that offset.
         await self._disk.write(self._files[-1], frame, self._end)
         self._end += len(frame)
         self._next += 1
 
-    async def _go_on(self) -> None:
+    async def _start_next_file(self) -> None:
         """Start the next file."""
         if self._durable != self._next:
             await self.sync()
         epoch = self._epoch + 1
-        following = self._named(epoch)
+        following = self._path_for_epoch(epoch)
         partial = await _draft(self._disk, following, Header(epoch, self._next, 0).encode())
         self._end = -1  # the new file may exist from here on, and recovery would ignore further writes to the old one
         await self._disk.rename(partial, following)
@@ -224,6 +224,6 @@ class WalFile:
         """The names of the log's files, in order."""
         return tuple(self._files)
 
-    def _frames(self, records: Sequence[bytes]) -> bytes:
+    def _encode_frames(self, records: Sequence[bytes]) -> bytes:
         """Encode `records` as the next frames of the log."""
         return encode_frames(records, self._next, self._durable, self._end, seed_of(self._epoch))[:-FRAME_SIZE]

@@ -109,7 +109,7 @@ def scan(data: bytes) -> Scan:
             break
         records.append(record)
         offset = end
-    return Scan(tuple(records), Ending.CLEAN, offset) if offset == size else _bad_frame(data, offset, records)
+    return Scan(tuple(records), Ending.CLEAN, offset) if offset == size else _classify_bad_frame(data, offset, records)
 
 
 def _checksum(head: bytes, record: bytes | memoryview, offset: int) -> int:
@@ -131,7 +131,7 @@ def _frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
     return bytes(body)
 
 
-def _bad_frame(data: bytes, offset: int, records: list[bytes]) -> Scan:
+def _classify_bad_frame(data: bytes, offset: int, records: list[bytes]) -> Scan:
     """Classify the bad frame at `offset`.  The log is corrupt if a valid frame follows or a newer version wrote it, and torn otherwise."""
     version = data[offset + len(MARK) : offset + len(MAGIC)]
     if not records and data.startswith(MARK) and version and version[0] > VERSION:

@@ -188,12 +188,12 @@ def read_stretch(data: bytes, stretch: Stretch, seed: int, start: int = 0) -> Ge
         return sequence
     view = memoryview(data)
     while sequence < stop:
-        _, checksum, length, many, _, number = _FRAME.unpack_from(data, offset)
+        _, checksum, length, count, _, number = _FRAME.unpack_from(data, offset)
         following = offset + FRAME_SIZE + length
         if number != sequence or crc32(view[offset + 8 : following], seed ^ offset) != checksum:
             break
-        at = offset + FRAME_SIZE + 4 * many
-        for size in _lengths(many).unpack_from(data, offset + FRAME_SIZE):
+        at = offset + FRAME_SIZE + 4 * count
+        for size in _lengths(count).unpack_from(data, offset + FRAME_SIZE):
             if sequence >= start:
                 yield sequence, data[at : at + size]
             at += size
@@ -214,8 +214,8 @@ def newest(data: bytes, stretch: Stretch) -> int:
 
 
 @cache
-def _lengths(many: int) -> struct.Struct:
-    return struct.Struct(f"<{many}I")
+def _lengths(count: int) -> struct.Struct:
+    return struct.Struct(f"<{count}I")
 
 
 def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Survey:
@@ -229,7 +229,7 @@ def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Surv
     durable = first if until is None else until
     offset, number = FIRST_FRAME, first
     while True:
-        stretch, before = _follow(data, offset, number, seed, until)
+        stretch, before = _read_valid_run(data, offset, number, seed, until)
         if stretch.stop > stretch.first:
             found.append(stretch)
             durable = max(durable, before)
@@ -253,16 +253,16 @@ def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Surv
     return Survey(tuple(found[:kept]), end, stop, max(stop, durable), ending, tuple(found[kept:]))
 
 
-def _follow(data: bytes, offset: int, sequence: int, seed: int, until: int | None) -> tuple[Stretch, int]:
+def _read_valid_run(data: bytes, offset: int, sequence: int, seed: int, until: int | None) -> tuple[Stretch, int]:
     """Return the run of valid frames at `offset`, and the number below which records were durable when its last frame was written."""
     at, number, durable = offset, sequence, sequence
     last, view, unpack = len(data) - FRAME_SIZE, memoryview(data), _FRAME.unpack_from
     while number != until and at <= last:  # `_frame_at` inlined, because a log may have a million frames
-        magic, checksum, length, many, pending, first = unpack(data, at)
+        magic, checksum, length, count, pending, first = unpack(data, at)
         end = at + FRAME_SIZE + length
-        if magic != MAGIC or first != number or end > len(data) or 4 * many > length or crc32(view[at + 8 : end], seed ^ at) != checksum:
+        if magic != MAGIC or first != number or end > len(data) or 4 * count > length or crc32(view[at + 8 : end], seed ^ at) != checksum:
             break
-        at, number, durable = end, number + many, number - pending
+        at, number, durable = end, number + count, number - pending
     return Stretch(offset, at, sequence, number), durable
 
 
@@ -273,13 +273,13 @@ def _frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, las
     """
     if offset + FRAME_SIZE > len(data):
         return None
-    found, checksum, length, many, pending, number = _FRAME.unpack_from(data, offset)
+    found, checksum, length, count, pending, number = _FRAME.unpack_from(data, offset)
     end = offset + FRAME_SIZE + length
-    if found != magic or not first <= number <= last or end > len(data) or 4 * many > length:
+    if found != magic or not first <= number <= last or end > len(data) or 4 * count > length:
         return None
     if crc32(memoryview(data)[offset + 8 : end], seed ^ offset) != checksum:
         return None
-    return end, number, number + many, number - pending
+    return end, number, number + count, number - pending
 
 
 def _next_frame(data: bytes, magic: bytes, after: int, first: int, seed: int, until: int | None) -> tuple[int, int, int, int] | None:

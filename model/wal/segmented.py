@@ -116,18 +116,18 @@ class SegmentedLog:
         self._segments = segments_among(self.directory, names)
         end = self.read_mark()
         self._marked_epoch = 0 if end is None else end.epoch
-        findings = self._look(end, progress)
+        findings = self._check_segments(end, progress)
         self.report, damaged = findings.report, findings.report.damaged
         if strict and damaged:
             more = f" ({len(damaged) - 1} more places are damaged)" if len(damaged) > 1 else ""
-            advice = "restore it from a copy, or open it without `strict` to go on with what is left"
+            advice = "restore it from a copy, or open it without `strict` to keep the readable records"
             raise DamageError(f"{damaged[0]}{more}; {advice}", damaged)
         self._next = self._durable = self.report.next
         if accept is not None:
             accept(self)
         self._spares = sorted(name for name in names if name.endswith(".spare"))
         if self._segments:
-            self._go_on(findings.data, findings.last, findings.in_place)
+            self._resume_appending(findings.data, findings.last, findings.in_place)
             return
         while self._spares:  # epochs may start over, which would make the spares' old frames valid again
             self._files.remove(self._spares.pop())
@@ -137,7 +137,7 @@ class SegmentedLog:
         """Return the end that the log must reach, or None if it has no mark."""
         return None if self._mark is None else self._mark.read()
 
-    def _look(self, end: End | None, progress: Progress | None) -> Findings:
+    def _check_segments(self, end: End | None, progress: Progress | None) -> Findings:
         """Read and check all segments."""
         total = sum(self._files.size(segment.path.name) for segment in self._segments)
         done = 0
@@ -156,7 +156,7 @@ class SegmentedLog:
         """Return the readable parts of a segment."""
         return survey(data, segment.first, segment.seed, until)
 
-    def _go_on(self, data: bytes, found: Survey, in_place: bool) -> None:
+    def _resume_appending(self, data: bytes, found: Survey, in_place: bool) -> None:
         """Make the last segment's readable records durable, and resume appending.  Start a new segment unless `in_place` is set."""
         segment = self._segments[-1]
         name = segment.path.name
@@ -281,7 +281,7 @@ class SegmentedLog:
             size = -(-needed // _PAGE) * _PAGE
         header = Header(epoch, first, size)
         segment = Segment.named(self.directory, epoch, first)
-        prepared = self._prepared(header)
+        prepared = self._prepare_file(header)
         try:
             self._files.rename(prepared, segment.path.name)
             self._files.sync_names()
@@ -300,7 +300,7 @@ class SegmentedLog:
             self._segments[-1].until = first
         self._segments.append(segment)
 
-    def _prepared(self, header: Header) -> str:
+    def _prepare_file(self, header: Header) -> str:
         """Prepare a synced file with this header and no records, and return its temporary name.  Reuse a spare if possible."""
         start = header.encode() + bytes(FRAME_SIZE)
         name, files = "new.partial", self._files

@@ -26,32 +26,32 @@ def main(arguments: Sequence[str] | None = None) -> int:
     from ...wal.ordinary import CAN_LOCK  # noqa: PLC0415  # `--help` does not need it
 
     if not CAN_LOCK:
-        return _complain("this system has no POSIX file locks, which an index needs: run it on Linux, or in WSL on Windows")
+        return _print_error("this system has no POSIX file locks, which an index needs: run it on Linux, or in WSL on Windows")
     try:
         from ..errors import ShardexError  # noqa: PLC0415
         from . import work  # noqa: PLC0415  # imports numpy, which `--help` does not need
     except ModuleNotFoundError as error:
         if error.name != "numpy":
             raise
-        return _complain("numpy is not installed: it comes with the extra `shardex`, pip install 'killpoint[shardex]'")
+        return _print_error("numpy is not installed: it comes with the extra `shardex`, pip install 'killpoint[shardex]'")
     try:
         code = work.COMMANDS[options.command](options)
         sys.stdout.flush()
     except KeyboardInterrupt:
-        _complain("interrupted")
+        _print_error("interrupted")
         return INTERRUPTED
     except ShardexError as error:
-        return _complain(str(error))
+        return _print_error(str(error))
     except BrokenPipeError:  # the reader closed the pipe, as `head` does
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
     except MemoryError:
-        return _complain("there is not enough memory for this")
+        return _print_error("there is not enough memory for this")
     except OSError as error:
-        return _complain(f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror or error))
+        return _print_error(f"{error.filename}: {error.strerror}" if error.filename else str(error.strerror or error))
     return code
 
 
-def _complain(sentence: str) -> int:
+def _print_error(sentence: str) -> int:
     print(f"shardex: {escape(sentence)}", file=sys.stderr)  # noqa: T201  # the command's error output
     return BAD_INPUT

@@ -40,7 +40,7 @@ def _read(files: Sequence[Path], size: int | None, first: int | None, tell: Prog
     try:
         rows.check_unique()
     except InputError as error:
-        raise InputError(f"{', '.join(map(str, files))}, counted from 0: {error}") from None
+        raise InputError(f"{', '.join(map(str, files))}: {error} (postings are counted from 0)") from None
     return rows
 
 
@@ -77,38 +77,38 @@ def _add(options: Namespace) -> int:
     show(
         options,
         {"added": len(rows), "replaced": replaced, "transaction": number, "postings": after},
-        f"added {len(rows)} postings, which replaced {replaced}; there are {after} now",
+        f"added {len(rows)} postings, replacing {replaced}; the index now has {after}",
     )
     return GOOD
 
 
 def _search(options: Namespace) -> int:
     index = Shardex.open(options.index, read_only=True)
-    vectors = _queries(options.query, index.config.vector_size)
+    vectors = _read_queries(options.query, index.config.vector_size)
     answers = [index.search(vector, options.k, options.slop, exact=options.exact) for vector in vectors]
     found = [[_shown(one) for one in answer] for answer in answers]
     lines = []
     for number, answer in enumerate(found):
         lines += [f"vector {number}"] if len(found) > 1 else []
-        lines += [_line(one) for one in answer]
-    show(options, {"found": found[0]} if len(found) == 1 else {"answers": found}, "\n".join(lines) or "nothing is there")
+        lines += [_format_result(one) for one in answer]
+    show(options, {"found": found[0]} if len(found) == 1 else {"answers": found}, "\n".join(lines) or "no results: the index is empty")
     return GOOD
 
 
-def _queries(query: str, size: int) -> Vectors:
+def _read_queries(query: str, size: int) -> Vectors:
     """Return the query vectors, from a JSON list or from the file that `query` names."""
     if not query.lstrip().startswith("["):
         return read_vectors(Path(query), size)
     try:
         vector = json.loads(query)
     except RecursionError:
-        raise InputError(f"the vector {query[:40]!r} is no list of numbers: it is nested too deeply") from None
+        raise InputError(f"the vector {query[:40]!r} is not a list of numbers: it is nested too deeply") from None
     except ValueError as error:
-        raise InputError(f"the vector {query[:40]!r} is no list of numbers: {error}") from None
+        raise InputError(f"the vector {query[:40]!r} is not a list of numbers: {error}") from None
     return as_vectors([vector], size)
 
 
-def _line(one: Mapping[str, object]) -> str:
+def _format_result(one: Mapping[str, object]) -> str:
     where = f"  {one['start']}+{one['length']}" if one["length"] else ""
     return f"{one['score']:.4f}  {quote_name(str(one['document']))}{where}"
 
@@ -137,7 +137,7 @@ def _recover(options: Namespace) -> int:
     lost = [str(one) for one in done.lost]
     lines = [*found, *([done.torn] if done.torn else []), *(f"LOST {one}" for one in lost), *(f"WRONG {one}" for one in wrong)]
     lines += [f"not checked: {one}" for one in done.unchecked]
-    lines.append(f"replayed {done.replayed} transactions from {done.segments} segments, {done.skipped} were in shards already")
+    lines.append(f"replayed {done.replayed} transactions from {done.segments} segments; {done.skipped} were already in shards")
     times = ", ".join(f"{name} {took:.2f} s" for name, took in done.seconds.items())
     lines.append(f"{postings} postings after {transactions} transactions; {times}")
     counts = {"postings": postings, "transactions": transactions}
@@ -150,14 +150,14 @@ def _verify(options: Namespace) -> int:
     with progress_bars() as tell:
         found = Verifier(options.index).run(tell)
     wrong, lost = found.wrong, [str(one) for one in found.lost]
-    verdict = "all is well"
+    verdict = "no problems found"
     if wrong:
-        verdict = "1 thing is wrong" if len(wrong) == 1 else f"{len(wrong)} things are wrong"
+        verdict = "1 problem found" if len(wrong) == 1 else f"{len(wrong)} problems found"
     elif lost:
-        verdict = "consistent, without what was given up"
+        verdict = "no problems found, apart from the earlier losses above"
     elif found.unchecked:
-        verdict = "all is well as far as it could be checked"
-    lines = [*wrong, *(f"not checked: {one}" for one in found.unchecked), *(f"given up by an earlier recovery: {one}" for one in lost)]
+        verdict = "no problems found, but some checks were not possible"
+    lines = [*wrong, *(f"not checked: {one}" for one in found.unchecked), *(f"dropped by an earlier recovery: {one}" for one in lost)]
     document = {"consistent": not wrong, "wrong": wrong, "unchecked": found.unchecked, "lost": lost, "postings": found.postings}
     _show_lines(options, document, [*lines, f"{found.postings} postings in {found.shards} shards: {verdict}"])
     return FAILED if wrong else GOOD

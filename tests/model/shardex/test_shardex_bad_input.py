@@ -29,9 +29,9 @@ GOOD = [1.0, 2, 3, 4, 5, 6]
         ([0] * 6, "vector 1 is all zeros"),
         ([1, 2, float("nan"), 4, 5, 6], "vector 1: its number 2 is not a number"),
         ([1, 2, 3, 4, 5, float("-inf")], "vector 1: its number 5 is infinite"),
-        (["a"] * 6, "vector 1 is no list of numbers"),
-        (3.0, "vector 1 is no list of numbers"),
-        (None, "vector 1 is no list of numbers"),
+        (["a"] * 6, "vector 1 is not a list of numbers"),
+        (3.0, "vector 1 is not a list of numbers"),
+        (None, "vector 1 is not a list of numbers"),
     ],
 )
 def test_a_vector_that_cannot_be_used(index, vector, says):
@@ -60,7 +60,7 @@ def test_k_beyond_the_size_gives_everything(index):
 
 @pytest.mark.parametrize("document", [-1, 2**128, 1.5, "x", True, None])
 def test_an_id_must_have_128_bits(index, document):
-    with pytest.raises(InputError, match="is no whole number from 0 to"):
+    with pytest.raises(InputError, match="is not a whole number from 0 to"):
         index.add_postings([Posting(document, 0, 1, GOOD)])
     with pytest.raises(InputError):
         index.remove_documents([document])

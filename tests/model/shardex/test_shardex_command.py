@@ -43,7 +43,7 @@ def test_an_index_from_its_beginning_to_a_recovery(shardex, tmp_path):
     crash(tmp_path / "index", "index.remove_documents([1])")
     code, told, _ = shardex("recover", "index", "--json")
     assert (code, told["found"], told["lost"], told["postings"]) == (0, ["a process crashed while it was writing to the index"], [], 3)
-    assert shardex("verify", "index")[:2] == (0, "3 postings in 1 shards: all is well\n")
+    assert shardex("verify", "index")[:2] == (0, "3 postings in 1 shards: no problems found\n")
     assert shardex("stats", "index", "--json")[1]["documents"] == 3
 
 
@@ -61,7 +61,7 @@ def test_damage_is_reported_refused_and_given_up(shardex, tmp_path):
     assert (code, told["postings"], len(told["lost"])) == (1, 0, 1)
     assert "5 postings are lost" in told["lost"][0]
     assert (tmp_path / "index" / "damaged" / shard.name).exists()
-    assert "given up by an earlier recovery" in shardex("verify", "index")[1]
+    assert "dropped by an earlier recovery" in shardex("verify", "index")[1]
 
 
 @pytest.mark.parametrize(
@@ -69,13 +69,13 @@ def test_damage_is_reported_refused_and_given_up(shardex, tmp_path):
     [
         (("search", "nothing", "[1]"), "there is no index in nothing: create one with `shardex build`"),
         (("search", "index", "[1, 2]"), "vector 0 has 2 numbers, and the index has vectors of 3"),
-        (("search", "index", "[1, 2"), "is no list of numbers"),
+        (("search", "index", "[1, 2"), "is not a list of numbers"),
         (("search", "index", "[" * 20_000), "nested too deeply"),
         (("search", "index", "[1, 2, 3]", "-k", "0"), "k is 0: it must be a whole number of at least 1"),
         (("search", "index", "missing.npy"), "missing.npy: No such file or directory"),
         (("build", "index", "a.jsonl"), "there is an index in index already"),
         (("build", "other", "missing.jsonl"), "missing.jsonl: No such file or directory"),
-        (("add", "index", "v.npy"), "v.npy has no ids of documents: say with --first from which number on"),
+        (("add", "index", "v.npy"), "v.npy has no document ids: pass --first N"),
         (("recover", "nothing"), "there is no index in nothing"),
         (("build",), "the following arguments are required"),
     ],

@@ -44,7 +44,7 @@ def search(probe, *postings):
 
 def test_a_document_that_nobody_added_is_not_said_to_have_been_added():
     verdict = judged(WholeTransactions(), search(1, (7, 0), (7, 1)))
-    assert verdict.reason == "nobody has added document 7, and 2 postings of it are found"
+    assert verdict.reason == "no client added document 7, and 2 postings of it are found"
 
 
 def test_half_a_transaction_is_told_with_who_wrote_it():
@@ -69,13 +69,13 @@ def test_after_a_fault_that_nobody_can_go_on_after_nothing_is_said_to_hold(prop)
 
 @pytest.mark.parametrize("prop", RULES)
 def test_each_rule_says_what_held(prop):
-    assert judged(prop).reason == "nobody searched"
+    assert judged(prop).reason == "no search succeeded"
     assert judged(prop, ("add", (7, 1), 1), search(1, (7, 0))).reason == f"1 searches, and {prop.held}"
 
 
 @pytest.mark.parametrize(
     ("row", "what"),
-    [((3, 5, 0), "transactions 3 to 5"), ((3, 0, 0), "transaction 3 and all that followed it"), ((0, 0, 9), "9 postings")],
+    [((3, 5, 0), "transactions 3 to 5"), ((3, 0, 0), "transaction 3 and all later ones"), ((0, 0, 9), "9 postings")],
 )
 def test_what_was_given_up_is_named(row, what):
     verdict = judged(FilesIntact(), {"lost": (row,), "refused": "a file is damaged"})

@@ -67,7 +67,7 @@ def test_lines_that_are_vectors_only(tmp_path):
         ('{"vector": [1, 2, 3]}', "line 4: it has no id"),
         ('{"id": 7, "vector": [1, 2, 3], "start": "x"}', 'line 4: its start is "x": it must be a whole number'),
         ('{"id": "doc-1", "vector": [1, 2, 3]}', "postings 1 and 3 are both document doc-1, start 0, length 0"),
-        ('{"id": 7, "vector": [1, 2', "line 4: this is no JSON"),
+        ('{"id": 7, "vector": [1, 2', "line 4: this is not valid JSON"),
         ("5", "line 4: this is neither an object nor a vector: 5"),
     ],
 )
@@ -113,7 +113,7 @@ def test_numpy_files_that_hold_something_else(tmp_path):
             read_postings(tmp_path / "v.npy", None, first=0)
     np.save(tmp_path / "v.npy", TABLE)
     (tmp_path / "v.npy").write_bytes((tmp_path / "v.npy").read_bytes()[:-5])
-    with pytest.raises(InputError, match="is no whole numpy file"):
+    with pytest.raises(InputError, match="is not a complete numpy file"):
         read_postings(tmp_path / "v.npy", None, first=0)
 
 
@@ -123,5 +123,5 @@ def test_names_of_documents():
     assert document_id("17") == document_id(17) == document_id(17.0) == 17
     assert document_id("017") != 17
     for wrong in ("", " ", None, True, 1.5, [1]):
-        with pytest.raises(InputError, match="is no id of a document"):
+        with pytest.raises(InputError, match="is not a valid document id"):
             document_id(wrong)

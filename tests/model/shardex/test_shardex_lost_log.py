@@ -73,7 +73,7 @@ def test_every_command_reports_the_loss(index, what, capsys):
         assert opened.add_postings([posting(99)]) > COUNT
     capsys.readouterr()
     assert main(["verify", str(index)]) == 0
-    assert "all is well" not in capsys.readouterr().out
+    assert "no problems found" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("what", DAMAGE)

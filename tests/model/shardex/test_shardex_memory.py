@@ -48,5 +48,5 @@ def test_a_json_array_is_read_across_the_ends_of_the_buffer(tmp_path, monkeypatc
     (tmp_path / "v.json").write_text(text)
     assert [value for _, value in json_files.read_values(tmp_path / "v.json", None)] == objects
     (tmp_path / "v.json").write_text(text[:-1])
-    with pytest.raises(InputError, match=f"line {text.count(chr(10)) + 1}: this is no JSON"):
+    with pytest.raises(InputError, match=f"line {text.count(chr(10)) + 1}: this is not valid JSON"):
         read_postings(tmp_path / "v.json", None)

@@ -119,7 +119,7 @@ def test_an_index_of_which_only_the_log_is_left_is_replayed_from_its_beginning(t
     for name in FILES:
         (tmp_path / "index" / name).unlink()
     assert "has a log, but no manifest" in CrashRecovery(tmp_path / "index").detect_crash()[0]
-    with pytest.raises(DirectoryError, match="say with which settings"):
+    with pytest.raises(DirectoryError, match="pass its original `config`"):
         CrashRecovery(tmp_path / "index").recover()
     recovery = CrashRecovery(tmp_path / "index", LARGE)
     with recovery.recover() as index:

@@ -42,12 +42,12 @@ def test_a_value_is_taken_if_a_public_message_can_hold_it_and_is_the_same_then(v
 
 
 REFUSED = {
-    "a set": ({"x": {1}}, "no JSON"),
-    "bytes": ({"x": b"1"}, "no JSON"),
-    "not a number": ({"x": float("nan")}, "no number of JSON"),
+    "a set": ({"x": {1}}, "not JSON"),
+    "bytes": ({"x": b"1"}, "not JSON"),
+    "not a number": ({"x": float("nan")}, "not a finite number"),
     "a number that would change": ({"x": [2**53 + 1]}, "give it as text"),
-    "a key that is no text": ({1: 2}, "no text"),
-    "half a character": ({"x": "\ud800"}, "no text"),
+    "a key that is no text": ({1: 2}, "not a string"),
+    "half a character": ({"x": "\ud800"}, "not a string"),
     "a list instead of an object": ([1], "a value is a dictionary"),
     "lists in lists": ({"x": json.loads("[" * 60 + "]" * 60)}, "nested too deeply"),
     "too many values": ({"x": [0] * (m.MOST + 1)}, f"more than {m.MOST} values"),

@@ -54,7 +54,7 @@ def test_it_has_all_that_the_public_client_has() -> None:
 def test_a_block_that_fails_leaves_nothing(staged: bool) -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         tx = statehouse.begin_transaction(staged=staged)
-        with pytest.raises(StatehouseError, match="no JSON"):  # noqa: PT012  # the block is what is tested
+        with pytest.raises(StatehouseError, match="not JSON"):  # noqa: PT012  # the block is what is tested
             async with tx:
                 await tx.write("a", "k", {})
                 await tx.write("a", "k2", {"x": object()})
@@ -78,7 +78,7 @@ def test_errors_of_the_daemon_are_raised_with_its_words() -> None:
         for act in (done.commit, done.abort):
             with pytest.raises(TransactionError, match="committed"):
                 await act()
-        with pytest.raises(StatehouseError, match="no JSON"):
+        with pytest.raises(StatehouseError, match="not JSON"):
             await statehouse.begin_transaction().write("a", "k", {"x": object()})
 
     world({"c": client(act)})

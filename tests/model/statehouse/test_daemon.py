@@ -76,7 +76,7 @@ def test_an_address_that_is_taken_is_refused_with_a_sentence(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("settings", "said"),
     [
-        ({"STATEHOUSE_LISTEN_ADDR": "50051"}, "no address: write HOST:PORT"),
+        ({"STATEHOUSE_LISTEN_ADDR": "50051"}, "not an address: write HOST:PORT"),
         ({"STATEHOUSE_SNAPSHOT_INTERVAL": "often"}, "STATEHOUSE_SNAPSHOT_INTERVAL"),
     ],
 )

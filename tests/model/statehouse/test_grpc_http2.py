@@ -138,7 +138,7 @@ def server() -> Http2:
 BLOCK = fields_block(REQUEST)
 
 BROKEN = {
-    "no HTTP/2 at all": (b"GET / HTTP/1.1\r\n", "no HTTP/2"),
+    "no HTTP/2 at all": (b"GET / HTTP/1.1\r\n", "did not send HTTP/2"),
     "no settings first": (PREFACE + frame(6, 0, 0, bytes(8)), "not SETTINGS"),
 }
 

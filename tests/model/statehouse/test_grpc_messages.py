@@ -101,7 +101,7 @@ def compare(data: bytes, ours: Any, theirs: Any) -> None:
     try:
         found = m.decode(ours, data)
     except m.MalformedError as error:
-        assert "no number of JSON" in str(error)  # noqa: PT017  # the library is content with these until they are used
+        assert "not a finite number" in str(error)  # noqa: PT017  # the library is content with these until they are used
         return
     expected = MessageToDict(told, preserving_proto_field_name=True)
     for name, value in expected.items():
@@ -128,12 +128,12 @@ def test_unknown_fields_are_skipped_in_every_wire_type() -> None:
 
 
 BAD_VALUES = {
-    "a set": ({"x": {1}}, "no JSON"),
-    "not a number": ({"x": float("nan")}, "no number of JSON"),
-    "a number beyond all doubles": ({"x": 10**400}, "no number of JSON"),
+    "a set": ({"x": {1}}, "not JSON"),
+    "not a number": ({"x": float("nan")}, "not a finite number"),
+    "a number beyond all doubles": ({"x": 10**400}, "not a finite number"),
     "a number that would change": ({"x": 2**53 + 1}, "give it as text"),
-    "a key that is no text": ({1: 2}, "no text"),
-    "half a character": ({"x": "\ud800"}, "no text"),
+    "a key that is no text": ({1: 2}, "not a string"),
+    "half a character": ({"x": "\ud800"}, "not a string"),
     "a list instead of an object": ([1], "a value is a dictionary"),
     "lists in lists": ({"x": json.loads("[" * 60 + "]" * 60)}, "nested too deeply"),
 }

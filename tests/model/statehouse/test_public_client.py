@@ -143,7 +143,7 @@ def test_as_deep_as_this_client_can_write_it_can_read_back_everywhere(client: St
 
 
 def test_what_is_no_json_is_refused(client: Statehouse) -> None:
-    with pytest.raises(TransactionError, match="no number of JSON"):
+    with pytest.raises(TransactionError, match="not a finite number"):
         write(client, "nan", k={"n": float("nan")})
 
 

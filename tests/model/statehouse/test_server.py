@@ -144,7 +144,7 @@ WRONG = {
     "no message": ("Health", b"", (), Status.INTERNAL, "exactly one message"),
     "two messages": ("Health", frame(b"") * 2, (), Status.INTERNAL, "exactly one message"),
     "bytes that are no message": ("Commit", frame(b"\x0a\xff"), (), Status.INVALID_ARGUMENT, "not a valid CommitRequest"),
-    "a strange deadline": ("Health", frame(b""), ((b"grpc-timeout", b"soon"),), Status.INVALID_ARGUMENT, "no time"),
+    "a strange deadline": ("Health", frame(b""), ((b"grpc-timeout", b"soon"),), Status.INVALID_ARGUMENT, "up to 8 digits"),
 }
 
 

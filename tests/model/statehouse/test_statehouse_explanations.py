@@ -75,7 +75,7 @@ def test_a_transaction_that_both_agents_have_is_not_said_to_be_missing():
     verdict = judged(AllOrNothing(), both, audit(a=((here,), ()), b=((), ())))
     assert verdict.reason == "transaction 5 is in the history of a, and not in that of b, though it changed b:z"
     verdict = judged(AllOrNothing(), wrote(5, "a:x"), ("replay", "a", (here, entry(2, ("a:x", 2, 5)))))
-    assert verdict.reason == "transaction 5 stands twice in the history of a, with commit_ts 1 and 2"
+    assert verdict.reason == "transaction 5 appears twice in the history of a, with commit_ts 1 and 2"
 
 
 def test_states_that_differ_in_their_time_only_are_told_apart():
@@ -117,7 +117,7 @@ def test_what_a_daemon_had_committed_is_told_as_it_was():
 def test_a_daemon_is_not_said_to_have_had_transactions_when_a_bit_flipped_that_came_later():
     committed = [{"committed": number, "pending": 0} for number in (1, 2, 3)]
     verdict = judged(DamageIsTold(), committed[0], "bit-rot", *committed[1:], {"recovered": 1, "storage": "log"})
-    assert verdict.reason == "db had 3 transactions, a bit flipped, and it came back with 1 as if that were all"
+    assert verdict.reason == "db had 3 transactions, a bit flipped, and it came back with 1 and reported no loss"
     assert verdict.evidence.lines == ("0.100 s   a bit flips", "0.400 s   db has recovered, with commit_ts 1")
 
 
