@@ -1,4 +1,4 @@
-"""Small indexes for tests, and what they should find."""
+"""Small indexes for tests, and their expected search results."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def posting(document: int, start: int = 0) -> Posting:
 
 
 def made(directory: Path, documents: range = range(100), config: Config = SMALL) -> Shardex:
-    """An index with these documents, a few in each transaction."""
+    """Create an index with these documents, a few per transaction."""
     index = Shardex.create(directory, config)
     for first in range(documents.start, documents.stop, 7):
         index.add_postings([posting(document) for document in range(first, min(first + 7, documents.stop))])
@@ -27,18 +27,18 @@ def made(directory: Path, documents: range = range(100), config: Config = SMALL)
 
 
 def nearest(vector: np.ndarray, documents: set[int]) -> list[int]:
-    """These documents by the cosine with a vector, by brute force."""
+    """Rank these documents by their cosine with a vector, using brute force."""
     units = VECTORS / np.linalg.norm(VECTORS, axis=1)[:, None]
     return sorted(documents, key=lambda document: -float(units[document] @ vector))
 
 
 def documents_in(index: Shardex) -> list[int]:
-    """All documents, nearest to an arbitrary vector first."""
+    """Return all documents, ordered by distance from an arbitrary vector."""
     return [found.document for found in index.search(VECTORS[0], 1000, exact=True)]
 
 
 def crash(directory: Path, work: str) -> None:
-    """A process does something with the index, and ends without closing it."""
+    """Run code on the index in a child process that exits without closing it."""
     code = f"""
 import os, sys
 sys.path.insert(0, {str(Path(__file__).parent)!r})

@@ -1,4 +1,4 @@
-"""Whatever is wrong with what a caller gave is said in one sentence, and changes nothing."""
+"""Invalid input raises a one-sentence error and changes nothing."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def test_directories_that_cannot_be_used(tmp_path, index):
         reader.add_postings([posting(1)])
 
 
-def test_a_newer_format_is_told_from_damage(tmp_path, index):
+def test_a_newer_format_is_distinguished_from_damage(tmp_path, index):
     index.close()
     for name in FILES:
         data = bytearray(Manifest(SMALL).encode())

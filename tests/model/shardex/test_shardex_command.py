@@ -14,7 +14,7 @@ from killpoint.model.shardex.command import main
 
 @pytest.fixture
 def shardex(tmp_path, capsys, monkeypatch):
-    """Run it in an empty folder; returns the exit code, what it printed, and what it complained about."""
+    """Run the command in an empty folder, and return its exit code, output and error output."""
     monkeypatch.chdir(tmp_path)
 
     def run(*arguments):
@@ -30,7 +30,7 @@ def save(name, documents):
     Path(name).write_text("\n".join(lines), encoding="utf-8")
 
 
-def test_an_index_from_its_beginning_to_a_recovery(shardex, tmp_path):
+def test_every_command_from_build_to_recover(shardex, tmp_path):
     save("a.jsonl", {"cat": [1, 0.1, 0], "dog": [0.9, 0.3, 0], "car": [0, 0, 1]})
     save("b.jsonl", {"bus": [0, 0.2, 1], "car": [0, 0.1, 1]})
     assert shardex("build", "index", "a.jsonl", "--json")[1] == {"postings": 3, "vector_size": 3, "shards": 1}
@@ -47,7 +47,7 @@ def test_an_index_from_its_beginning_to_a_recovery(shardex, tmp_path):
     assert shardex("stats", "index", "--json")[1]["documents"] == 3
 
 
-def test_damage_is_reported_refused_and_given_up(shardex, tmp_path):
+def test_damage_is_reported_rejected_and_dropped(shardex, tmp_path):
     np.save("v.npy", np.eye(5))
     assert shardex("build", "index", "v.npy")[1] == "index: 5 postings of 5 numbers in 1 shards\n"
     (shard,) = (tmp_path / "index" / "shards").iterdir()

@@ -1,4 +1,4 @@
-"""What Shardex's invariants say is what the record shows, and names the postings and operations that are meant."""
+"""The verdicts of Shardex's invariants match the history, and name the relevant postings and operations."""
 
 import pytest
 
@@ -19,7 +19,7 @@ RULES = (AcknowledgedIsFound(), RemovedStaysAway(), WholeTransactions(), Refused
 
 
 def judged(prop, *lines):
-    """The verdict on names of faults, observations of the index's host, and (function, argument, result) of clients."""
+    """Return the verdict on a history of fault names, host observations and (function, argument, result) operations."""
     events = []
     for line in lines:
         index, time = len(events), len(events) / 10
@@ -42,12 +42,12 @@ def search(probe, *postings):
     return "search", probe, (probe, postings, tuple(cosine(probe, posting) for posting in postings))
 
 
-def test_a_document_that_nobody_added_is_not_said_to_have_been_added():
+def test_a_phantom_document_is_reported_as_never_added():
     verdict = judged(WholeTransactions(), search(1, (7, 0), (7, 1)))
     assert verdict.reason == "no client added document 7, and 2 postings of it are found"
 
 
-def test_half_a_transaction_is_told_with_who_wrote_it():
+def test_a_partial_transaction_is_reported_with_its_writer():
     verdict = judged(WholeTransactions(), ("add", (7, 3), 1), search(1, (7, 0)))
     assert verdict.reason == "document 7 has 3 postings in one transaction, and 1 are found"
     assert verdict.evidence.operations == (0, 2)
@@ -62,13 +62,13 @@ def test_a_wrong_order_names_the_postings():
 
 
 @pytest.mark.parametrize("prop", [*RULES, GapsAreReported(), FilesIntact()])
-def test_after_a_fault_that_nobody_can_go_on_after_nothing_is_said_to_hold(prop):
+def test_no_guarantee_is_claimed_after_an_unrecoverable_fault(prop):
     lost = ("add", (7, 3), 1), search(1)
     assert judged(prop, "disk-loss", *lost).reason == "nothing is demanded after disk-loss"
 
 
 @pytest.mark.parametrize("prop", RULES)
-def test_each_rule_says_what_held(prop):
+def test_each_valid_verdict_has_a_specific_reason(prop):
     assert judged(prop).reason == "no search succeeded"
     assert judged(prop, ("add", (7, 1), 1), search(1, (7, 0))).reason == f"1 searches, and {prop.held}"
 
@@ -77,13 +77,13 @@ def test_each_rule_says_what_held(prop):
     ("row", "what"),
     [((3, 5, 0), "transactions 3 to 5"), ((3, 0, 0), "transaction 3 and all later ones"), ((0, 0, 9), "9 postings")],
 )
-def test_what_was_given_up_is_named(row, what):
+def test_dropped_data_is_named(row, what):
     verdict = judged(FilesIntact(), {"lost": (row,), "refused": "a file is damaged"})
     assert verdict.reason == f"index has given up {what}, though no disk was made to damage its files"
     assert verdict.evidence.lines == (f"0.000 s   index gives up {what}", "a file is damaged")
 
 
-def test_the_file_that_was_given_up_is_named_and_what_is_wrong_with_it():
+def test_a_dropped_file_is_named_with_its_damage():
     files = ("index/shards/7.shard", "it is missing"), ("index/log/1.log", "at offset 9: it was cut")
     verdict = judged(FilesIntact(), {"lost": ((0, 0, 1), (4, 4, 0)), "files": files})
     assert verdict.reason == "index has given up 1 posting in index/shards/7.shard, though no disk was made to damage its files"

@@ -1,4 +1,4 @@
-"""Files of vectors as people save them: read right, or refused with the place and the reason."""
+"""Vector files in common formats are read correctly, or rejected with a location and a reason."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_a_bad_line_is_named(tmp_path, line, says):
         read_postings(path, None)
 
 
-def test_stretches_of_documents(tmp_path):
+def test_spans_of_documents(tmp_path):
     path = tmp_path / "vectors.jsonl"
     path.write_text('{"id": 1, "start": 0, "end": 9, "vector": [1]}\n{"id": 1, "offset": 9, "length": 4, "vector": [1]}\n')
     assert read_postings(path, None).spans.tolist() == [[0, 9], [9, 4]]

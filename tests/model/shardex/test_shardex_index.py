@@ -1,4 +1,4 @@
-"""What an index finds, while it is written to, after it was closed, and from another process."""
+"""Search results during writes, after reopening, and from another process."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from killpoint.model.shardex.placement import arrange
 from killpoint.model.shardex.postings import Rows, as_documents
 
 
-def test_an_exact_search_finds_what_brute_force_finds(tmp_path):
+def test_an_exact_search_matches_brute_force(tmp_path):
     with made(tmp_path / "index") as index:
         index.remove_documents(range(0, 100, 3))
         there = {document for document in range(100) if document % 3}
@@ -66,7 +66,7 @@ def test_a_view_stays_as_it_is_while_the_index_changes(tmp_path):
         assert documents_in(index) == before
 
 
-def test_a_reader_in_another_process_goes_on_while_shards_are_replaced(tmp_path):
+def test_a_reader_in_another_process_survives_shard_replacement(tmp_path):
     with made(tmp_path / "index", range(60)) as index:
         reader = Shardex.open(tmp_path / "index", read_only=True)
         assert documents_in(reader) == documents_in(index)
@@ -95,7 +95,7 @@ def test_most_neighbours_are_found_without_looking_at_everything(tmp_path):
         assert index.stats().memory < vectors.nbytes // 2 // 2, "a search reads the cells that it looks at"
 
 
-def test_documents_that_are_gone_take_no_room_for_ever(tmp_path):
+def test_the_space_of_removed_documents_is_reclaimed(tmp_path):
     with made(tmp_path / "index", range(100)) as index:
         index.remove_documents(range(95))
         index.flush()

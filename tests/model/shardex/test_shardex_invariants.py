@@ -1,4 +1,4 @@
-"""The index under crashes that nobody has chosen."""
+"""The index under randomly generated crashes."""
 
 from __future__ import annotations
 

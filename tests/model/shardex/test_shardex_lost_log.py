@@ -19,7 +19,7 @@ COUNT = 14
 
 @pytest.fixture(scope="module")
 def killed(tmp_path_factory):
-    """An index as a kill leaves it, with all transactions in four segments."""
+    """Create the index of a killed process, with all transactions in four log segments."""
     folder = tmp_path_factory.mktemp("killed")
     with Shardex.create(folder / "open", IN_LOG) as index:
         for document in range(COUNT):
@@ -93,7 +93,7 @@ def test_an_interrupted_recovery_does_not_forget_the_loss(index, what, monkeypat
         assert [(one.first, one.last) for one in opened.lost] == [(one.first, one.last) for one in first.statistics.lost] != []
 
 
-def test_an_index_without_a_mark_opens_whole_and_verify_says_what_it_cannot_check(index):
+def test_an_index_without_a_mark_opens_and_verify_lists_skipped_checks(index):
     (index / "log.end").unlink()
     found = Verifier(index).run()
     assert (found.wrong, found.postings, len(found.unchecked)) == ((), COUNT, 1)

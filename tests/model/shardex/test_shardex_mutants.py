@@ -41,7 +41,7 @@ LOST_SEGMENT = (add(0.1, 1), Inject(0.2, MissingFile(target=INDEX, file=SEGMENT)
 
 
 class Trigger(NamedTuple):
-    """What exposes a bug, by which property, and with which settings other than the first."""
+    """The actions that expose a bug, the property that fails, and any non-default settings."""
 
     found_by: str
     actions: tuple[Action, ...]
@@ -136,7 +136,7 @@ def test_a_verification_that_takes_a_crash_for_damage_fails() -> None:
     assert (failure.name, failure.evidence.kind) == ("VerifyIsRight", "false-alarm")
 
 
-def test_the_file_that_a_recovery_gives_up_is_told() -> None:
+def test_the_file_that_a_recovery_drops_is_reported() -> None:
     schedule = Schedule("shardex", seed=1, actions=TRIGGERS["shard-name-not-synced"].actions, mutant="shard-name-not-synced")
     failure = run(schedule, ShardexScenario).failure
     assert failure is not None
@@ -146,7 +146,7 @@ def test_the_file_that_a_recovery_gives_up_is_told() -> None:
     assert [line.partition("   ")[2] for line in failure.evidence.lines] == [f"index gives up 1 posting in {file}: it is missing"]
 
 
-def test_every_mutant_tells_its_story() -> None:
+def test_every_mutant_is_documented() -> None:
     for name in ShardexScenario.mutants:
         mutant = ShardexScenario.mutant(name)
         assert f"Minimal trigger: {mutant.minimal} action" in (mutant.__doc__ or "")
@@ -162,7 +162,7 @@ def test_a_second_copy_of_a_refused_request_changes_nothing() -> None:
     assert record.failure is None, record.failure
 
 
-def test_a_client_is_not_told_that_a_second_copy_found_no_space_for_what_the_first_has_done() -> None:
+def test_a_duplicate_of_a_successful_request_does_not_fail_on_a_full_disk() -> None:
     noise = (MessageNoise("c1", INDEX, 1, 3.6, 0, duplicate=0.015), MessageNoise(INDEX, "c1", 1, 3.6 + 0.001, 0, delay=0.05))
     actions = (Inject(3.0, DiskFull(target=INDEX)), add(3.6, 1, 3))
     record = run(Schedule("shardex", 1, actions, budget="unlimited", overrides=noise), ShardexScenario)
@@ -171,7 +171,7 @@ def test_a_client_is_not_told_that_a_second_copy_found_no_space_for_what_the_fir
 
 
 class SkippedNumber(Shardex):
-    """Gives the number of a refused transaction to nobody."""
+    """A buggy index that skips the number of a rejected transaction."""
 
     def commit(self, removed, added, *, durable):
         before = self._number
@@ -201,7 +201,7 @@ UNSYNCED = Call(0.1, "c1", "add_unsynced", {"document": 1, "count": 2})
 
 @pytest.mark.parametrize("then", [(), (flush(0.15),), (Call(0.15, "c1", "sync"),), (add(0.15, 2),)])
 @pytest.mark.parametrize("plainly", [False, True])
-def test_what_was_not_synced_may_be_missing_until_something_is_synced(then: tuple[Action, ...], plainly: bool) -> None:
+def test_an_unsynced_add_may_be_lost_until_the_next_sync(then: tuple[Action, ...], plainly: bool) -> None:
     schedule = Schedule("shardex", 1, (UNSYNCED, *then, power_loss(0.2)), budget="unlimited", settings={"plainly": plainly})
     record = run(schedule, ShardexScenario)
     assert record.failure is None, record.failure
@@ -219,10 +219,10 @@ def test_a_number_that_a_power_loss_has_freed_is_given_again() -> None:
     assert [write.result for write in record.history.operations[:3]] == [1, 1, 2]
 
 
-def test_what_was_not_synced_is_found_as_long_as_the_process_lives() -> None:
+def test_an_unsynced_add_is_found_while_the_process_runs() -> None:
     class Forgetful(ShardexScenario):
         class index(Shardex):
-            """Keeps from the log what is not synced."""
+            """A buggy index that does not log unsynced transactions."""
 
             def commit(self, removed, added, *, durable):  # type: ignore[no-untyped-def]
                 return super().commit(removed, added, durable=True) if durable else self._number + 1

@@ -1,4 +1,4 @@
-"""Crashes, damage to every file, and two who recover at once."""
+"""Recovery after crashes, after damage to each file, and by two processes at once."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_recovering_again_changes_nothing(tmp_path):
             assert index.transactions == 7
 
 
-def test_an_index_that_recovery_has_made_tells_its_progress_too(tmp_path):
+def test_an_index_created_by_recovery_reports_progress(tmp_path):
     seen = []
     with CrashRecovery(tmp_path / "index", SMALL).recover(lambda *told: seen.append(told)) as index:
         index.add_postings([posting(1)])
@@ -84,7 +84,7 @@ def test_a_damaged_segment_costs_its_own_transactions_and_no_others(tmp_path):
         assert index.lost == (lost,), "it is told for ever"
 
 
-def test_a_log_that_is_gone_is_reported_and_numbers_go_on(tmp_path):
+def test_a_missing_log_is_reported_and_numbering_continues(tmp_path):
     made(tmp_path / "index", range(30)).close()
     shutil.rmtree(tmp_path / "index" / "log")
     with pytest.raises(DamageError, match="it ends at record 0, but had reached"):
@@ -128,7 +128,7 @@ def test_an_index_of_which_only_the_log_is_left_is_replayed_from_its_beginning(t
 
 
 def complaint_of(directory, everything):
-    """What is said of a damaged index; nothing if all is there."""
+    """Return the error for a damaged index, if it reports one."""
     try:
         with Shardex.open(directory) as index:
             assert sorted(documents_in(index)) == everything, "it is damaged, and nobody noticed"
@@ -138,7 +138,7 @@ def complaint_of(directory, everything):
 
 
 def test_every_file_may_be_damaged_anywhere(tmp_path):
-    """An index that is damaged says so, or has lost nothing; and recovery gives up no more than it reports."""
+    """A damaged index reports the damage or has lost nothing, and recovery drops no more than it reports."""
     source, copy = tmp_path / "source", tmp_path / "copy"
     made(source, range(44)).close()
     everything = [*range(44)]
@@ -173,7 +173,7 @@ else:
 """
 
 
-def test_of_two_processes_that_recover_one_wins_and_the_other_is_told(tmp_path):
+def test_the_second_of_two_recovering_processes_is_rejected(tmp_path):
     made(tmp_path / "index", range(30)).close()
     command = [sys.executable, "-c", RECOVER, str(tmp_path / "index")]
     both = [subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for _ in range(2)]
@@ -186,7 +186,7 @@ def test_of_two_processes_that_recover_one_wins_and_the_other_is_told(tmp_path):
     assert told[1] == "recovered\n"
 
 
-def test_the_lock_is_that_of_a_process_and_no_file_that_may_be_left_behind(tmp_path):
+def test_the_lock_ends_with_its_process(tmp_path):
     made(tmp_path / "index", range(5)).close()
     (tmp_path / "index" / "lock").write_text("recovering")
     Shardex.open(tmp_path / "index").close()
@@ -209,7 +209,7 @@ def test_an_index_can_be_closed_on_a_disk_that_does_not_sync(tmp_path, monkeypat
         assert sorted(documents_in(opened)) == [*range(5)]
 
 
-def test_validation_finds_what_is_inconsistent(tmp_path):
+def test_validation_finds_inconsistencies(tmp_path):
     with made(tmp_path / "index", range(40)) as index:
         recovery = CrashRecovery(tmp_path / "index")
         assert recovery.validate_consistency(index) == ()

@@ -1,4 +1,4 @@
-"""Transactions that are not synced at once: a power loss may take them back, and never makes the index look damaged."""
+"""A power loss may undo unsynced transactions, but never makes the index look damaged."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from killpoint.model.shardex import CrashRecovery, Shardex, StorageError, Unknow
 
 
 class Disk:
-    """Knows what each segment of a log had in it when it was last synced, and can refuse to sync."""
+    """Tracks the content of each log segment at its last sync, and can fail a sync."""
 
     def __init__(self, monkeypatch):
         self.synced = {}
@@ -29,7 +29,7 @@ class Disk:
         self.synced[found.st_ino] = os.pread(descriptor, found.st_size, 0)
 
     def after_power_loss(self, directory):
-        """A copy of an index as a power loss would leave it."""
+        """Copy an index in the state that a power loss would leave."""
         copy = directory.with_name(f"{directory.name} later")
         shutil.copytree(directory, copy)
         for path in (directory / "log").glob("*.kwl"):
@@ -68,7 +68,7 @@ def straight_to_shards(index):
 
 
 @pytest.mark.parametrize("work", [flushed, removed, flushed_by_itself, straight_to_shards])
-def test_what_is_in_shards_is_no_loss_of_the_log(tmp_path, disk, work):
+def test_flushed_transactions_are_not_reported_as_lost(tmp_path, disk, work):
     index = Shardex.create(tmp_path / "index", SMALL)
     index.add_postings([posting(1)])
     kept = work(index)
@@ -91,7 +91,7 @@ def test_a_flush_of_durable_transactions_does_not_sync_the_log_again(tmp_path, d
     assert calls.count(calls[0]) == 1  # the end mark is synced, through another descriptor
 
 
-def test_who_adds_is_told_if_that_cannot_be_made_durable_before_a_flush(tmp_path, disk):
+def test_an_add_fails_if_the_sync_before_a_flush_fails(tmp_path, disk):
     index = Shardex.create(tmp_path / "index", SMALL)
     for document in range(1, SMALL.pending):
         index.add_postings([posting(document)], durable=False)
@@ -101,11 +101,11 @@ def test_who_adds_is_told_if_that_cannot_be_made_durable_before_a_flush(tmp_path
     index.close()
 
 
-def test_a_disk_that_is_full_when_it_syncs_may_have_lost_what_came_before(tmp_path, disk):
+def test_a_full_disk_during_sync_may_lose_earlier_transactions(tmp_path, disk):
     index = Shardex.create(tmp_path / "index", SMALL)
     index.add_postings([posting(1)], durable=False)
     disk.error = errno.ENOSPC
-    with pytest.raises(UnknownOutcomeError, match="open the index again"):  # it needs another segment, and this one is synced before
+    with pytest.raises(UnknownOutcomeError, match="open the index again"):  # this needs a new segment, which first syncs the current one
         index.add_postings([posting(document) for document in range(2, SMALL.pending)], durable=False)
     disk.error = 0
     with pytest.raises(StorageError):

@@ -1,4 +1,4 @@
-"""A Statehouse engine on a simulated host that loses power or is killed at one disk operation after the other."""
+"""A Statehouse engine on a simulated host, crashed at each disk operation in turn."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ LEFT, RIGHT = RecordKey("", "a", "left"), RecordKey("", "b", "right")
 
 
 class Violation(AssertionError):
-    """What a client was promised does not hold."""
+    """The engine broke a guarantee that it gave to a client."""
 
 
 def crash_everywhere(engine=Engine, settings=SETTINGS, *, keep=("none", "subset:{}", "all"), again=(2, 5, 9), commits=8, step=1):
-    """Crash at each disk operation of a run, then at one of the recovery, and look at what is there.  Returns the number of crashes.
+    """Crash at each disk operation, crash again during recovery, and check the state.  Return the number of crashes.
 
-    `keep` says what a power loss leaves of what was not synced, taken in turn; None is a process kill.
+    `keep` lists the crashes to cycle through: which unsynced data survives a power loss, or None for a process kill.
 
     Raises:
-        Violation: the state is not that of the transactions that were answered, and perhaps the one that was under way.
+        Violation: The state does not match the acknowledged transactions, plus at most the one in progress.
     """
     operation = 0
     while True:
@@ -37,7 +37,7 @@ def crash_everywhere(engine=Engine, settings=SETTINGS, *, keep=("none", "subset:
 
 
 def _crash(engine, settings, operation, keep, later, commits):
-    """One run with two crashes; False if it had ended before the first."""
+    """Run once with two crashes.  Return False if the run ended before the first."""
     world = World({"db": _committing(engine, settings, commits)}, seed=operation, noise=NoiseSource(operation, Noise(), ()))
     machine = world.machines["db"]
 
@@ -78,7 +78,7 @@ def _committing(engine_type, settings, commits):
 
 
 async def commit(engine, number):
-    """Both records get the same number, in one transaction."""
+    """Write the same number to both records in one transaction."""
     txn = engine.begin()
     engine.write(txn, LEFT, {"number": number})
     engine.write(txn, RIGHT, {"number": number})
@@ -103,7 +103,7 @@ def _looking(engine_type, settings, answered):
 
 
 async def look(engine, answered):
-    """The state is that after `answered` transactions, or one more; the history leads there; and the next commit works."""
+    """Check that the state has `answered` transactions or one more, that the history matches, and that the next commit works."""
     left, right = engine.get(LEFT), engine.get(RIGHT)
     assert left == right, f"half a transaction: {left} and {right}"
     assert left.version in (answered, answered + 1, answered + 2), f"{answered} were answered, and {left.version} are there"
@@ -119,5 +119,5 @@ async def look(engine, answered):
 
 
 def with_settings(**changes):
-    """The settings, changed."""
+    """Return a copy of the settings with these changes."""
     return msgspec.structs.replace(SETTINGS, **changes)

@@ -1,4 +1,4 @@
-"""Daemons as real processes on loopback, for tests.  Whatever is begun here is ended here."""
+"""Start and stop daemons as real processes on loopback, for tests."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ DEADLINE = 20.0
 
 
 class Daemon:
-    """A `statehoused`, with what it has said so far."""
+    """A `statehoused` process and its log so far."""
 
     def __init__(self, data: Path, arguments: Sequence[str] = (), **settings: str) -> None:
         environment = {**os.environ, "STATEHOUSE_DATA_DIR": str(data), "STATEHOUSE_LISTEN_ADDR": "127.0.0.1:0", **settings}
@@ -38,7 +38,7 @@ class Daemon:
             self._more.notify_all()
 
     def line(self, text: str, number: int = 1) -> str:
-        """Wait until it says something for the n-th time."""
+        """Wait for the n-th matching log line."""
 
         def found() -> list[str]:
             return [line for line in self.said if text in line]
@@ -49,11 +49,11 @@ class Daemon:
         return found()[number - 1]
 
     def address(self, number: int = 1) -> str:
-        """Where it listens, as soon as it does; `number` counts its starts under a supervisor."""
+        """Wait until the daemon listens, and return its address.  `number` counts its starts under a supervisor."""
         return self.line("listening on", number).rpartition(" ")[2]
 
     def end(self, with_signal: int | None = signal.SIGTERM) -> int:
-        """End it, or wait until it has ended; returns its exit code."""
+        """Signal the daemon or wait for it to exit, and return its exit code."""
         if with_signal is not None and self.process.poll() is None:
             self.process.send_signal(with_signal)
         code = self.process.wait(DEADLINE)
@@ -63,7 +63,7 @@ class Daemon:
 
 @contextmanager
 def daemon(data: Path, *arguments: str, **settings: str) -> Iterator[Daemon]:
-    """A daemon for a while."""
+    """Run a daemon for the duration of a `with` block."""
     running = Daemon(data, arguments, **settings)
     try:
         yield running

@@ -1,4 +1,4 @@
-"""A daemon in a simulated host, for tests: no ports, no waiting, and the same run each time."""
+"""A daemon in a simulated host, for deterministic tests without ports or waiting."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def server(host: Host) -> None:
 
 
 def client(act: Client, **options: Any) -> Callable[[Host], Awaitable[None]]:
-    """A host that does something with a client, and says when it has done it."""
+    """Return a host program that runs a function with a client, and observes its completion."""
 
     async def program(host: Host) -> None:
         async with Statehouse("server:50051", **options) as statehouse:
@@ -47,7 +47,7 @@ def world(programs: Mapping[str, Callable[[Host], Awaitable[None]]], *, seconds:
 
 
 def check(made: World) -> None:
-    """Nothing failed, and everybody has done what it wanted to."""
+    """Assert that no host failed and that all finished."""
     assert [event.detail["message"] for event in made.trace if event.kind == "crash"] == []
     assert [line for line in made.machines["server"].observed.get("log", ()) if "defect" in line] == []
     for name, machine in made.machines.items():

@@ -1,4 +1,4 @@
-"""Whole transactions in one request: their values are those that others can write and read."""
+"""The `Apply` request accepts exactly the values that the public messages can hold."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ jsons = st.recursive(
 
 
 def in_a_message(value: Any) -> dict[str, Any] | None:
-    """A value as it comes out of a public message; None if it does not go in."""
+    """Return a value after a round trip through a public message, or None if no message can hold it."""
     try:
         return m.decode(m.WriteRequest, m.encode(m.WriteRequest(value=value))).value
     except m.MalformedError:
@@ -31,7 +31,7 @@ def in_a_message(value: Any) -> dict[str, Any] | None:
 
 @settings(max_examples=200, deadline=None, derandomize=True, database=None)
 @given(st.dictionaries(st.text(max_size=8), jsons, max_size=3))
-def test_a_value_is_taken_if_a_public_message_can_hold_it_and_is_the_same_then(value: dict[str, Any]) -> None:
+def test_accepted_values_match_those_of_public_messages(value: dict[str, Any]) -> None:
     try:
         text = encode_text(value)
     except m.MalformedError:
@@ -55,7 +55,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("what", REFUSED)
-def test_what_no_message_can_hold_is_refused_with_a_sentence(what: str) -> None:
+def test_an_unrepresentable_value_is_rejected_with_a_reason(what: str) -> None:
     value, said = REFUSED[what]
     with pytest.raises(m.MalformedError, match=said):
         encode_text(value)  # type: ignore[arg-type]
@@ -73,7 +73,7 @@ TEXTS = {
 
 
 @pytest.mark.parametrize("what", TEXTS)
-def test_the_daemon_looks_at_values_itself(what: str) -> None:
+def test_the_daemon_validates_values_too(what: str) -> None:
     text, said = TEXTS[what]
     with pytest.raises(m.MalformedError, match=said):
         decode_apply(encode_apply("t", [("n", "a", "k", text)]))

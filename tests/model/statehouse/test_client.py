@@ -1,4 +1,4 @@
-"""Our own client, in simulated hosts: what it does when connections break, answers get lost and the daemon is killed."""
+"""The trio client in simulated hosts, with broken connections, lost responses and a killed daemon."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ BOTH = pytest.mark.parametrize("staged", [True, False], ids=["staged", "sent who
 LINKS = [("server", "c"), ("c", "server")]
 
 
-def test_it_has_all_that_the_public_client_has() -> None:
+def test_it_offers_every_call_of_the_public_client() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         assert await statehouse.health() == "ok"
         assert len(await statehouse.version()) == 2
@@ -66,7 +66,7 @@ def test_a_block_that_fails_leaves_nothing(staged: bool) -> None:
     world({"c": client(act)})
 
 
-def test_errors_of_the_daemon_are_raised_with_its_words() -> None:
+def test_daemon_errors_keep_their_messages() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         late = statehouse.begin_transaction(timeout_ms=500)
         await late.write("a", "k", {})
@@ -88,7 +88,7 @@ Strike = Callable[[World], None]
 
 
 def struck(staged: bool, strike: Strike, **options: float) -> World:
-    """Stage a write, let something happen, and commit; ask again until it is decided."""
+    """Stage a write, inject a fault, and retry the commit until its outcome is known."""
 
     async def act(host: Host, statehouse: Statehouse) -> None:
         tx = statehouse.begin_transaction(staged=staged)
@@ -151,7 +151,7 @@ def test_a_commit_whose_answer_was_lost_is_applied_once(staged: bool, strike: St
 
 
 @BOTH
-def test_what_may_have_been_committed_is_neither_changed_nor_called_aborted(staged: bool) -> None:
+def test_an_unknown_outcome_blocks_writes_and_aborts(staged: bool) -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         tx = statehouse.begin_transaction(staged=staged)
         with pytest.raises(UnknownOutcomeError):  # noqa: PT012  # the block is what is tested
@@ -176,7 +176,7 @@ def test_what_may_have_been_committed_is_neither_changed_nor_called_aborted(stag
     assert made.machines["c"].observed["result"] == 1
 
 
-def test_a_staged_transaction_ends_with_the_daemon_and_says_so() -> None:
+def test_a_staged_transaction_fails_after_a_restart() -> None:
     seen = struck(True, lose_requests_and_restart).machines["c"].observed
     assert "the daemon was restarted" in seen["result"]
     assert seen["version"] == 0
@@ -211,7 +211,7 @@ def test_a_write_that_was_lost_ends_its_transaction() -> None:
     check(made)
 
 
-def test_a_replay_goes_on_over_a_new_connection() -> None:
+def test_a_replay_resumes_on_a_new_connection() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         for number in range(30):
             async with statehouse.begin_transaction(staged=False) as tx:
@@ -231,7 +231,7 @@ def test_a_replay_goes_on_over_a_new_connection() -> None:
     check(made)
 
 
-def test_nobody_there_is_a_connection_error_in_time() -> None:
+def test_an_unreachable_daemon_raises_a_connection_error_in_time() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         async with Statehouse("server:1", timeout=3.0) as nobody:
             began = trio.current_time()

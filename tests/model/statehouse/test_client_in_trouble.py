@@ -1,4 +1,4 @@
-"""Kills, power losses, cuts and lost segments at random: each transaction has become what its client was told."""
+"""Under random kills, power losses, partitions and packet loss, each transaction's outcome matches the one reported to its client."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ CLIENTS = ("c1", "c2", "c3")
 
 
 async def writer(staged: bool, host: Host) -> None:
-    """Commit transactions of two writes, and write down what became of each."""
+    """Commit transactions of two writes, and record each outcome."""
     told: list[tuple[int, str]] = []
     async with Statehouse("server:50051", timeout=1.5, patience=0.4) as client:
         for number in range(COUNT):
@@ -53,7 +53,7 @@ async def writer(staged: bool, host: Host) -> None:
 
 
 async def reader(host: Host) -> None:
-    """When all is calm again, read everything."""
+    """Read everything after the faults have ended."""
     await trio.sleep(200.0)
     async with Statehouse("server:50051") as client:
         events = [event async for event in client.replay("a")]
@@ -64,7 +64,7 @@ async def reader(host: Host) -> None:
 
 
 def play(seed: int) -> Counter[str]:
-    """One run; returns how often clients were told what."""
+    """Run once, and return the count of each reported outcome."""
     programs = {name: partial(writer, number != 1) for number, name in enumerate(CLIENTS)}
     noise = NoiseSource(seed, Noise(latency=3.0, loss=0.02, reorder=0.1, duplicate=0.05, tasks=0.2, disk=3.0))
     made = World({"server": server, **programs, "reader": reader}, seed=seed, noise=noise, trace=True)
@@ -100,13 +100,13 @@ def play(seed: int) -> Counter[str]:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_each_transaction_has_become_what_its_client_was_told(seed: int) -> None:
+def test_each_reported_outcome_is_true(seed: int) -> None:
     outcomes = play(seed)
     assert outcomes["committed"] > 50
     assert outcomes["never"] + outcomes["unknown"] > 0
 
 
-def test_a_daemon_that_forgets_what_it_committed_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_daemon_that_forgets_its_commits_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     apply = Service._apply
     fresh = count(1)
 

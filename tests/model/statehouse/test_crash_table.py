@@ -1,4 +1,4 @@
-"""The crash table, row by row: what is there after a daemon has died at a given moment, however it died."""
+"""The state that survives each kind of crash in each phase of a transaction."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_a_crash_during_a_commit_leaves_all_or_nothing(storage: str) -> None:
 
 @BOTH
 @EVERY_WAY
-def test_what_was_answered_is_durable(crash: Fault, storage: str) -> None:
+def test_an_acknowledged_commit_is_durable(crash: Fault, storage: str) -> None:
     record = played(storage, stage(0.5, 1), Inject(0.5, crash, Boundary("c1", "deliver", 7)))
     assert (outcome(record, 1), kept(record)) == (Outcome.OK, {1})
 
@@ -99,7 +99,7 @@ def test_a_full_disk_can_be_read_and_takes_no_writes(storage: str) -> None:
     assert {number for number, ended in outcomes.items() if ended is Outcome.OK} <= kept(record)
 
 
-def test_exploring_strikes_in_every_row() -> None:
+def test_exploration_injects_faults_in_every_phase() -> None:
     struck = Counter[tuple[str, str]]()
 
     def count(_: int, record: Record) -> None:

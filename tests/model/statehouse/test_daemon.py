@@ -1,4 +1,4 @@
-"""The command `statehoused`: how it begins, ends, refuses, and is begun again."""
+"""Starting, stopping and restarting `statehoused`, and its startup errors."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def write(address: str, number: int) -> int:
-    """Commit something; returns the record's version."""
+    """Commit a write and return the record's version."""
 
     async def act() -> int:
         async with Statehouse(address) as client:
@@ -32,12 +32,12 @@ def write(address: str, number: int) -> int:
     return trio.run(act)
 
 
-def test_it_tells_its_phases_and_sigterm_ends_it_in_good_order(tmp_path: Path) -> None:
+def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None:
     with daemon(tmp_path / "data") as running:
         address = running.address()
         assert address.startswith("127.0.0.1:")
         assert write(address, 1) == 1
-        idle = socket.create_connection(address.split(":"))  # somebody who says nothing does not hold it up
+        idle = socket.create_connection(address.split(":"))  # an idle connection does not delay the shutdown
         assert running.end() == 0
         idle.close()
         phases = [line.removeprefix("statehoused: ") for line in running.said]
@@ -99,7 +99,7 @@ def test_usage(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--memory-max", "much"]) == 3
 
 
-def test_it_tells_systemd_when_clients_can_connect(tmp_path: Path) -> None:
+def test_it_notifies_systemd_when_clients_can_connect(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified:
         path = os.path.relpath(tmp_path / "notify")
         notified.bind(path)
@@ -123,7 +123,7 @@ needs_proc = pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="fi
 
 
 @needs_proc
-def test_a_killed_daemon_is_begun_again_with_all_that_it_had(tmp_path: Path) -> None:
+def test_a_killed_daemon_restarts_with_all_its_data(tmp_path: Path) -> None:
     with daemon(tmp_path, "--supervise", "--restart-sec", "0.05") as running:
         for number in (1, 2, 3):
             assert write(running.address(number), number) == number
@@ -139,18 +139,18 @@ def test_a_killed_daemon_is_begun_again_with_all_that_it_had(tmp_path: Path) -> 
 def test_a_daemon_ends_with_its_supervisor(tmp_path: Path) -> None:
     with daemon(tmp_path, "--supervise") as running:
         running.address()
-        running.end(signal.SIGKILL)  # waits until nobody has its standard error open any more, the daemon included
+        running.end(signal.SIGKILL)  # waits until every process, including the daemon, has closed standard error
         assert running.said[-2:] == ["statehoused: the supervisor is gone", "statehoused: ended"]
 
 
-def test_a_daemon_that_takes_too_much_memory_is_killed_and_begun_again(tmp_path: Path) -> None:
+def test_a_daemon_above_its_memory_limit_is_restarted(tmp_path: Path) -> None:
     if not Path("/proc/self/statm").exists():
         pytest.skip("the memory of a process is read from /proc")
     with daemon(tmp_path, "--supervise", "--restart-sec", "0.05", "--memory-max", "1M") as running:
         assert "1048576 are allowed; restart 2" in running.line("killed: it took", 2)
 
 
-def test_a_supervisor_does_not_repeat_what_was_wrong_from_the_start(tmp_path: Path) -> None:
+def test_a_supervisor_does_not_restart_after_a_configuration_error(tmp_path: Path) -> None:
     with daemon(tmp_path) as first:
         first.address()
         with daemon(tmp_path, "--supervise") as second:

@@ -1,4 +1,4 @@
-"""Power losses and kills at every disk operation of an engine, and what happens if one of its rules is broken."""
+"""Power losses and kills at every disk operation, for the engine and for buggy variants of it."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class AnswersBeforeFsync(ShortLog):
 
 
 class TwoRecords(ShortLog):
-    """Each operation is a record of its own, and reading puts together what belongs together."""
+    """A buggy log that writes each operation as a separate record, and merges them when reading."""
 
     def writes(self, transactions):
         return [[pack(replace(item, operations=(operation,)))] for item in transactions for operation in item.operations]
@@ -77,7 +77,7 @@ class CutsBeforeArchiving(ShortLog):
 
 
 class TrustsLeftovers(ShortLog):
-    """What is in an archive is in the log no more."""
+    """A buggy log that assumes that archived events are no longer in the log."""
 
     def unarchived(self, transactions, archived):
         return transactions
@@ -108,6 +108,6 @@ class WithReplay(Engine):
     [*map(with_log, (AnswersBeforeFsync, TwoRecords, CutsBeforeArchiving, TrustsLeftovers)), LabelsTooOld, WithReplay],
     ids=lambda engine: engine.__name__,
 )
-def test_a_broken_rule_shows(engine):
+def test_a_planted_bug_is_detected(engine):
     with pytest.raises(Violation):
         crash_everywhere(engine, keep=("none", "subset:{}"))

@@ -18,7 +18,7 @@ COMMITS = 7  # two snapshots and two archives, and one transaction in the log
 
 
 def in_a_host(program):
-    """What a program of a simulated host returns: its disk needs no time."""
+    """Run a program on a simulated host, whose disk takes no time, and return its result."""
     seen = []
 
     async def main(host):
@@ -98,7 +98,7 @@ async def judge(settings, what):
 
 
 async def damaged_everywhere(settings, closed, damages, step=1):
-    """Damage one file after the other in each way, or in every so many-th.  Returns how often each thing happened."""
+    """Apply each kind of damage, or a regular sample, to each file in turn.  Return the count of each outcome."""
     content = await make(settings, closed=closed)
     count = dict.fromkeys(("refused", "repaired", "unharmed"), 0)
     for path, data in content.items():
@@ -111,18 +111,18 @@ async def damaged_everywhere(settings, closed, damages, step=1):
 
 
 STEP = 7
-"""Of the lengths and bytes of each file; 1 takes a minute, and found nothing else."""
+"""The sampling step over each file's lengths and bytes.  A step of 1 takes a minute, and found nothing more."""
 
 
 def cuts(data):
-    """Shorter lengths, up to where the zeros begin; some of those behind."""
+    """Truncate the data at points before its trailing zeros, and at a few points within them."""
     used = len(data.rstrip(b"\0")) + 2
     for length in (*range(0, min(used, len(data)), STEP), *range(used, len(data), 50_021)):
         yield f"cut to {length} bytes", data[:length]
 
 
 def flips(data):
-    """A bit of every seventh byte, up to where the zeros begin."""
+    """Flip a bit in every seventh byte before the trailing zeros."""
     for place in range(0, min(len(data.rstrip(b"\0")) + 2, len(data)), STEP):
         damaged = bytearray(data)
         damaged[place] ^= 1 << place % 8
@@ -164,9 +164,9 @@ def test_a_bit_that_flips_while_the_log_is_read_is_damage(tmp_path, monkeypatch)
     trio.run(main)
 
 
-def test_a_mark_ahead_of_the_events_is_told_as_the_mark_has_it():
+def test_a_mark_ahead_of_the_events_is_reported_with_its_number():
     class MarkFirst(Engine):
-        """Nothing of the commit reaches the disk but the mark."""
+        """A buggy engine whose commit mark reaches the disk without the commit."""
 
         def _append(self, batch):
             self._mark.write(self.commit_ts + len(batch))

@@ -1,4 +1,4 @@
-"""A defect in a task that works for all: nobody waits for it for ever, and the daemon ends with the exception."""
+"""After a bug in a shared task, no commit waits forever, and the daemon exits with the exception."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from killpoint.sim.world import World
 
 
 class Planted(Engine):
-    """The second commit is durable, and cannot be shown."""
+    """An engine that raises when it applies the second commit, which is already durable."""
 
     def succeed(self, batch, transactions, changes):
         if transactions[-1].commit_ts == 2:
@@ -24,7 +24,7 @@ class Planted(Engine):
 
 
 class InTask(Planted):
-    """A task writes, as on a disk that takes time."""
+    """A variant that writes in the writer task, as on a slow disk."""
 
     at_once = 0.0
 
@@ -71,7 +71,7 @@ def test_it_ends_the_daemon_with_the_exception(engine):
 
 
 def run(engine_type, program, **changes):
-    """What a program on a simulated host has told with an engine, which it closes, and the crashes of the host."""
+    """Run a program with an engine on a simulated host, close the engine, and return the observations and the host's crashes."""
     told = []
 
     async def main(_host):
@@ -92,14 +92,14 @@ def run(engine_type, program, **changes):
 
 
 class Behind(InTask):
-    """Others come while the second commit is written."""
+    """A variant in which more commits arrive while the second is written."""
 
     async def persist(self, batch):
         await trio.sleep(0.1)
         return await super().persist(batch)
 
 
-def test_each_who_waits_is_told_what_is_known_of_his_commit():
+def test_each_waiting_commit_gets_its_known_outcome():
     async def program(engine, told):
         engine.on_defect = lambda: None
 
@@ -122,7 +122,7 @@ def test_each_who_waits_is_told_what_is_known_of_his_commit():
 
 
 @pytest.mark.parametrize("engine", [Planted, InTask])
-def test_without_anybody_who_raises_it_it_ends_the_program(engine):
+def test_a_defect_without_a_handler_ends_the_program(engine):
     async def program(engine, told):
         for number in (1, 2):
             told.append(await commit(engine, number))

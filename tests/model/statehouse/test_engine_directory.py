@@ -1,4 +1,4 @@
-"""The data directory on a real disk: who may use it, what it may hold, and what a start says."""
+"""The data directory on a real disk: locking, allowed content, and startup messages."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def nothing(engine):
 
 
 def refused(directory, error=DirectoryError, **changes):
-    """The sentence with which a directory is refused."""
+    """Return the error message with which a directory is rejected."""
     with pytest.raises(error) as caught:
         opened(nothing, directory, **changes)
     assert "\n" not in str(caught.value)
@@ -49,7 +49,7 @@ def refused(directory, error=DirectoryError, **changes):
 
 
 @pytest.mark.parametrize("storage", KINDS)
-def test_a_start_tells_its_phases_and_their_times(tmp_path, storage):
+def test_startup_logs_its_phases_and_durations(tmp_path, storage):
     async def write(engine):
         for number in range(1, 6):
             await commit(engine, number)
@@ -57,7 +57,7 @@ def test_a_start_tells_its_phases_and_their_times(tmp_path, storage):
     opened(write, tmp_path / "new" / "data", snapshot_interval=3, storage=storage)
     lines = opened(nothing, tmp_path / "new" / "data", storage=storage)
     phases = [re.sub(r"\d+\.\d ms", "MS", line.replace(str(tmp_path), "")) for line in lines]
-    taken = int(re.search(r"snapshot-(\d)", phases[1])[1])  # commits go on while it is begun
+    taken = int(re.search(r"snapshot-(\d)", phases[1])[1])  # commits continue while the snapshot starts
     assert 3 <= taken <= 5
     assert phases == [
         "storage opened, commit_ts 5 (MS)",
@@ -99,7 +99,7 @@ def test_a_directory_has_one_kind_of_storage(tmp_path):
         assert f"STATEHOUSE_STORAGE={kind}" in refused(tmp_path / kind, storage=other)
 
 
-def test_a_file_is_no_directory(tmp_path):
+def test_a_file_is_rejected_as_the_data_directory(tmp_path):
     (tmp_path / "file").write_text("")
     assert "set STATEHOUSE_DATA_DIR to a directory" in refused(tmp_path / "file")
     assert "set STATEHOUSE_DATA_DIR to a directory" in refused(tmp_path / "file" / "below")
@@ -193,7 +193,7 @@ def test_settings_come_from_the_environment():
     ("name", "value"),
     [("STORAGE", "rocksdb"), ("USE_MEMORY", "perhaps"), ("SNAPSHOT_INTERVAL", "-1"), ("TX_TIMEOUT_MS", "1e3"), ("TX_TIMEOUT_MS", "9" * 99)],
 )
-def test_a_setting_that_makes_no_sense_is_named(name, value):
+def test_an_invalid_setting_is_named(name, value):
     with pytest.raises(SettingsError, match=f"STATEHOUSE_{name}"):
         Settings.from_environment({f"STATEHOUSE_{name}": value})
 

@@ -1,4 +1,4 @@
-"""A disk that is full or fails: commits say so, nothing of them is applied, and reads go on."""
+"""On a full or failing disk, commits report the error and are not applied, and reads still work."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ HOSTS = []
 
 
 class Host:
-    """A simulated host whose disk can be troubled from within."""
+    """A simulated host whose program can inject faults into its own disk."""
 
     def __init__(self, engine=Engine, **changes):
         self.engine = engine
@@ -64,7 +64,7 @@ def host_of():
 
 
 class BlockedMend(SegmentedLog):
-    """The disk fails for good while a record is synced, so nothing can be taken back."""
+    """A log whose disk fails permanently during a sync, so that the rollback fails too."""
 
     def sync(self):
         for fails in ("write", "fsync"):
@@ -73,12 +73,12 @@ class BlockedMend(SegmentedLog):
 
 
 def planted(**changes):
-    """An engine whose event log differs in that."""
+    """Return an engine class that uses this event log."""
     return type("Planted", (Engine,), {"log_type": type("Log", (EventLog,), changes)})
 
 
 async def state(engine):
-    """What is there, and that its history leads there."""
+    """Return the current state, after checking that the history matches it."""
     events = [event.commit_ts async for event in engine.replay("", "a")]
     assert events == list(range(1, engine.commit_ts + 1))
     assert engine.get(LEFT) == engine.get(RIGHT)
@@ -115,7 +115,7 @@ def test_a_commit_that_cannot_be_written_changes_nothing_and_can_be_repeated(hos
     assert host.run(state, first=False, keep="none") == 8
 
 
-def test_a_commit_whose_sync_failed_may_come_to_light_and_says_so(host_of):
+def test_a_commit_whose_sync_failed_has_an_unknown_outcome(host_of):
     HOSTS[:] = [host := host_of(planted(wal_type=BlockedMend))]
 
     async def program(engine):
@@ -131,7 +131,7 @@ def test_a_commit_whose_sync_failed_may_come_to_light_and_says_so(host_of):
 
 
 class SyncsAgain(SegmentedLog):
-    """Takes the second fsync's word for it."""
+    """A buggy log that retries a failed fsync and trusts the result."""
 
     def sync(self):
         try:
@@ -204,7 +204,8 @@ def test_a_snapshot_that_cannot_be_written_is_tried_again_and_harms_nothing(host
 
 
 def compact_twice(host, fails_at, dies_at):
-    """Compact while fsyncs fail from one operation on, then again until power is lost at another.  Returns whether both were reached."""
+    """Compact with fsyncs failing from one operation on, then lose power during another compaction.  Return whether both faults occurred.
+    """
     trouble, machine, reached = DiskTrouble(fails="fsync"), host.world.machines["db"], []
 
     def fail():
@@ -284,7 +285,7 @@ def test_a_compaction_that_was_killed_costs_nothing_when_power_is_lost_after_the
 
 
 class Brought(Exception):
-    """A commit that was called failed is there after a restart."""
+    """A commit that was reported as failed appeared after a restart."""
 
 
 BEFORE = 3
@@ -332,7 +333,7 @@ def test_a_commit_for_which_there_was_no_space_does_not_come_back(host_of):
 
 
 def without(rule):
-    """An engine on SQLite that lacks one rule of its storage."""
+    """Return an engine class whose SQLite storage lacks one rule."""
 
     def make_storage(self):
         return type("Lacking", (SqliteStorage,), {rule: lambda *_: None})(self._directory, synced=self.settings.fsync_on_commit)
@@ -340,7 +341,7 @@ def without(rule):
     return type("Planted", (Engine,), {"make_storage": make_storage})
 
 
-def test_what_sqlite_leaves_of_a_failed_commit_would_come_back(host_of):
+def test_a_failed_sqlite_commit_returns_without_the_rollback(host_of):
     with pytest.raises(Brought, match="3 commits were answered, and 4 are there"):
         fill_up_everywhere(host_of, without("take_back"), "sqlite")
 
@@ -376,16 +377,16 @@ def kill_everywhere(host_of, engine, storage):
 
 
 @pytest.mark.parametrize("storage", KINDS)
-def test_what_a_start_shows_outlives_a_power_loss(host_of, storage):
+def test_recovered_state_survives_a_power_loss(host_of, storage):
     assert kill_everywhere(host_of, Engine, storage) >= 1
 
 
-def test_what_a_killed_daemon_had_not_synced_would_be_lost_after_it_was_shown(host_of):
+def test_recovered_commits_are_lost_without_the_startup_sync(host_of):
     with pytest.raises(Lost, match="2 commits were shown, and 1 are there"):
         kill_everywhere(host_of, without("make_durable"), "sqlite")
 
 
-def test_sqlite_makes_durable_what_it_is_told_to(host_of):
+def test_sqlite_storage_syncs_on_request(host_of):
     async def program(engine):
         for number in range(1, 6):
             await commit(engine, number)

@@ -1,4 +1,4 @@
-"""What the engine promises to those who write and read, on a simulated host and without a disk."""
+"""The engine's transaction semantics, on a simulated host without a disk."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ MEMORY = Settings(use_memory=True)
 
 
 def run(program, engine=Engine):
-    """Run a test's function with an engine that keeps nothing.  Time passes when nobody has anything to do."""
+    """Run a test function with an in-memory engine.  Time advances when all tasks are idle."""
 
     async def main():
         await program(await engine.open(MEMORY, log=lambda _: None))
@@ -108,7 +108,7 @@ def test_a_transaction_that_takes_too_long_expires():
     run(program)
 
 
-def test_expired_transactions_that_nobody_asks_for_are_forgotten():
+def test_abandoned_transactions_are_discarded_when_they_expire():
     async def program(engine):
         for _ in range(100):
             engine.write(engine.begin(timeout_ms=10), KEY, {})
@@ -119,7 +119,7 @@ def test_expired_transactions_that_nobody_asks_for_are_forgotten():
     run(program)
 
 
-def test_a_second_commit_tells_of_the_first():
+def test_a_second_commit_reports_the_first_result():
     async def program(engine):
         txn = engine.begin(txn_id="chosen by the client")
         assert engine.begin(txn_id=txn) == txn
@@ -175,7 +175,7 @@ def deep(levels):
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_what_is_no_json_object_is_refused(value):
+def test_a_value_that_is_not_a_json_object_is_rejected(value):
     async def program(engine):
         txn = engine.begin()
         with pytest.raises(InvalidValueError) as caught:
@@ -213,7 +213,7 @@ def test_any_json_object_comes_back_under_any_name_also_from_a_snapshot(value, n
 
 
 class Counting(Engine):
-    """Counts what it writes at a time, and takes a while for it."""
+    """A slow storage that records the size of each batch."""
 
     at_once = -1.0
 

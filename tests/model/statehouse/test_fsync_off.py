@@ -1,4 +1,4 @@
-"""With STATEHOUSE_FSYNC_ON_COMMIT=0 a power loss takes the last commits, and never the daemon's ability to start."""
+"""With STATEHOUSE_FSYNC_ON_COMMIT=0, a power loss may lose the last commits, but the daemon still starts."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SMALL = planted(segment_size=4096)
 
 
 async def archive(engine):
-    """Commits that an archive has, and that the log has not synced; then one more."""
+    """Make commits that are archived but unsynced in the log, then one more."""
     for number in range(1, ARCHIVED + 1):
         await commit(engine, number)
     await engine.snapshot()
@@ -58,7 +58,7 @@ def test_power_may_be_lost_again_while_the_daemon_starts(keep):
 
 
 @pytest.mark.parametrize("keep", ["none", "subset:5"])
-def test_power_may_be_lost_while_the_log_goes_on_after_an_error(keep):
+def test_power_may_be_lost_while_the_log_recovers_from_an_error(keep):
     for operation in range(1, 100):
         host = Host(SMALL, fsync_on_commit=False, snapshot_interval=0)
         machine, trouble = host.world.machines["db"], DiskTrouble(fails="write")
@@ -88,7 +88,7 @@ def test_power_may_be_lost_while_the_log_goes_on_after_an_error(keep):
     pytest.fail("the commit never ended")
 
 
-def test_a_damaged_archive_does_not_keep_the_log_from_going_on(tmp_path):
+def test_a_damaged_archive_does_not_block_the_log(tmp_path):
     def opened():
         log = EventLog(tmp_path, synced=False)
         log.open(0)

@@ -1,4 +1,4 @@
-"""Our HTTP/2 against the library h2, in both roles, and against what nobody should send."""
+"""The HTTP/2 implementation against the h2 library, as client and as server, and against invalid input."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def library(*, client: bool) -> h2.connection.H2Connection:
 
 
 def settle(ours: Http2, theirs: h2.connection.H2Connection) -> tuple[list[object], list[h2.events.Event]]:
-    """Let both talk until neither has anything to say; the library takes in what it is sent."""
+    """Exchange bytes until neither side has more to send.  The library acknowledges all data."""
     seen: list[object] = []
     told: list[h2.events.Event] = []
     while True:
@@ -113,7 +113,7 @@ def test_the_same_bytes_mean_other_fields_once_the_table_has_changed() -> None:
         ours.finish(stream, ANSWER)
 
 
-def test_a_client_that_keeps_no_table_is_told_so_in_the_next_fields() -> None:
+def test_a_table_size_change_is_acknowledged_in_the_next_headers() -> None:
     ours, theirs = Http2(client=False), library(client=True)
     theirs.update_settings({h2.settings.SettingCodes.HEADER_TABLE_SIZE: 0})
     settle(ours, theirs)
@@ -162,7 +162,7 @@ BROKEN_LATER = {
 
 
 @pytest.mark.parametrize("what", BROKEN | BROKEN_LATER)
-def test_what_breaks_the_protocol_ends_the_connection_with_a_reason(what: str) -> None:
+def test_a_protocol_violation_ends_the_connection_with_a_reason(what: str) -> None:
     ours = server() if what in BROKEN_LATER else Http2(client=False)
     sent, reason = (BROKEN | BROKEN_LATER)[what]
     ours.receive(sent)
@@ -188,7 +188,7 @@ def test_more_streams_than_allowed_are_refused_and_a_reset_makes_room() -> None:
     assert len(ours.receive(frame(1, 5, 203, BLOCK))) == 1
 
 
-def test_who_has_said_goodbye_finishes_old_streams_and_ignores_new_ones() -> None:
+def test_after_goaway_open_streams_finish_and_new_ones_are_ignored() -> None:
     ours = server()
     ours.receive(frame(1, 4, 1, BLOCK))
     ours.leave()
@@ -204,7 +204,7 @@ def test_who_has_said_goodbye_finishes_old_streams_and_ignores_new_ones() -> Non
 @given(
     st.lists(st.tuples(st.integers(0, 11), st.integers(0, 255), st.integers(0, 5), st.binary(max_size=30) | st.just(BLOCK)), max_size=12)
 )
-def test_no_frames_make_it_fail_and_pieces_of_them_mean_the_same(frames: list[tuple[int, int, int, bytes]]) -> None:
+def test_arbitrary_frames_never_raise_and_parse_the_same_in_pieces(frames: list[tuple[int, int, int, bytes]]) -> None:
     data = b"".join(frame(*one) for one in frames)
     whole, pieces = server(), server()
     seen = whole.receive(data)

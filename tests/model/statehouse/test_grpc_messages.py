@@ -35,7 +35,7 @@ def struct(value: dict[str, Any]) -> Struct:
 
 @quick
 @given(texts, texts, texts, texts, objects)
-def test_a_write_is_what_the_library_writes_and_reads(txn: str, namespace: str, agent: str, key: str, value: dict[str, Any]) -> None:
+def test_a_write_request_matches_the_library(txn: str, namespace: str, agent: str, key: str, value: dict[str, Any]) -> None:
     theirs = public.WriteRequest(txn_id=txn, namespace=namespace, agent_id=agent, key=key, value=struct(value))
     ours = m.WriteRequest(txn, namespace, agent, key, value)
     assert m.decode(m.WriteRequest, theirs.SerializeToString()) == ours
@@ -44,7 +44,7 @@ def test_a_write_is_what_the_library_writes_and_reads(txn: str, namespace: str, 
 
 @quick
 @given(texts, numbers, st.lists(st.tuples(texts, st.none() | objects, numbers), max_size=3))
-def test_an_event_is_what_the_library_writes_and_reads(
+def test_a_replay_event_matches_the_library(
     txn: str, commit_ts: int, rows: list[tuple[str, dict[str, Any] | None, int]]
 ) -> None:
     operations = [
@@ -101,7 +101,7 @@ def compare(data: bytes, ours: Any, theirs: Any) -> None:
     try:
         found = m.decode(ours, data)
     except m.MalformedError as error:
-        assert "not a finite number" in str(error)  # noqa: PT017  # the library is content with these until they are used
+        assert "not a finite number" in str(error)  # noqa: PT017  # the library accepts these until they are used
         return
     expected = MessageToDict(told, preserving_proto_field_name=True)
     for name, value in expected.items():

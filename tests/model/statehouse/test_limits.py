@@ -1,4 +1,4 @@
-"""What would take too much memory or time is refused, and what takes long keeps nobody waiting."""
+"""Oversized requests are rejected, and slow ones do not block other clients."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from killpoint.model.statehouse.engine import RecordKey, TooLarge
 from killpoint.sim.host import Host
 
 
-def test_a_transaction_has_a_limit_and_stays_as_it_was_when_it_meets_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_write_above_the_size_limit_leaves_the_transaction_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transactions, "MOST_BYTES", 10_000)
 
     async def program(engine: engines.Engine) -> None:
@@ -23,7 +23,7 @@ def test_a_transaction_has_a_limit_and_stays_as_it_was_when_it_meets_it(monkeypa
         for _ in range(2):
             with pytest.raises(TooLarge, match="more than 10000 bytes"):
                 engine.write(txn, RecordKey("", "agent", "other"), {"text": "x" * 8000})
-        for _ in range(10):  # what is written again takes the place of what it was
+        for _ in range(10):  # a second write to a record replaces the first one's size
             engine.write(txn, KEY, {"text": "y" * 8000})
         assert await engine.commit(txn) == 1
         assert engine.list_keys("", "agent") == ["key"]
@@ -31,7 +31,7 @@ def test_a_transaction_has_a_limit_and_stays_as_it_was_when_it_meets_it(monkeypa
     run(program)
 
 
-def test_a_transaction_writes_so_many_records_and_no_more(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_transaction_has_a_record_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transactions, "MOST_RECORDS", 3)
 
     async def program(engine: engines.Engine) -> None:
@@ -47,7 +47,7 @@ def test_a_transaction_writes_so_many_records_and_no_more(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("end", ["commit", "abort", "expiry"])
-def test_open_transactions_share_a_limit_and_give_back_what_they_had(monkeypatch: pytest.MonkeyPatch, end: str) -> None:
+def test_open_transactions_share_a_limit_and_release_their_share(monkeypatch: pytest.MonkeyPatch, end: str) -> None:
     monkeypatch.setattr(transactions, "MOST_HELD", 20_000)
 
     async def program(engine: engines.Engine) -> None:
@@ -74,7 +74,7 @@ async def one_more(tx: Transaction) -> None:
     await tx.commit()
 
 
-def test_a_client_is_told_of_the_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_limit_errors_reach_the_client(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transactions, "MOST_RECORDS", 3)
 
     async def act(_: Host, statehouse: Statehouse) -> None:
@@ -89,7 +89,7 @@ def test_a_client_is_told_of_the_limits(monkeypatch: pytest.MonkeyPatch) -> None
     world({"c": client(act)})
 
 
-def test_what_is_large_is_done_in_threads_and_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_requests_run_in_threads_with_the_same_results(monkeypatch: pytest.MonkeyPatch) -> None:
     def played() -> list[object]:
         seen: list[object] = []
 

@@ -25,7 +25,7 @@ def write(at: float, number: int, changes: tuple[str, ...] = ("a:x", "a:y"), cli
 
 
 def strike(at: float, event: str, ordinal: int = 1, phase: str = "", fault: Fault | None = None) -> Inject:
-    """A kill at a boundary of the daemon."""
+    """Return a kill at one of the daemon's injection points."""
     return Inject(at, fault or Kill(target="db", duration=0.01), Boundary("db", event, ordinal, phase))
 
 
@@ -40,7 +40,7 @@ SNAPSHOTS = {"snapshot_interval": 1}
 
 
 class Trigger(NamedTuple):
-    """What exposes a bug, and by which property."""
+    """The actions that expose a bug, and the property that fails."""
 
     found_by: str
     actions: tuple[Action, ...]
@@ -111,7 +111,7 @@ def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     assert failure.name == trigger.found_by, failure
 
 
-def test_every_mutant_tells_its_story_and_its_minimal_trigger() -> None:
+def test_every_mutant_documents_its_bug_and_minimal_trigger() -> None:
     assert sorted(StatehouseScenario.mutants) == sorted(TRIGGERS)
     for name, trigger in TRIGGERS.items():
         mutant = StatehouseScenario.mutant(name)

@@ -1,4 +1,4 @@
-"""Directories whose event log is one file, `events.wal`: they open, whole, and go on in segments."""
+"""A directory with the old single-file log, `events.wal`, opens without loss and is converted to segments."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ARCHIVE = bytes.fromhex(
     "4b574c01460000000200000000000000d1824ece28b52ffd2067ed01003403939301a274319195a764656661756c74a161a178c40c7b"
     "226e756d626572223a317d019302a27432327d029303a27433337d030200c0e628b62a03"
 )
-"""Six events, of which the first three are in an archive, as the version wrote them that kept a log in one file."""
+"""Six events in the old single-file format.  The first three are in an archive."""
 
 
 def event(number):
@@ -36,7 +36,7 @@ def event(number):
 
 
 def make(directory):
-    """Such a directory, durable."""
+    """Create such a directory, durably."""
     (directory / "history").mkdir(parents=True)
     replace_ordinary(directory / "history" / "0000000000000001-0000000000000003.events", ARCHIVE)
     replace_ordinary(directory / "events.wal", LOG.ljust(BLOCK, b"\0"))
@@ -44,7 +44,7 @@ def make(directory):
 
 
 def events(directory, committed=6, more=()):
-    """What a start finds, after which some are added."""
+    """Return the events that a start recovers, then append some more."""
     log = EventLog(directory)
     log.open(committed)
     found = list(log.since(0))
@@ -53,7 +53,7 @@ def events(directory, committed=6, more=()):
     return found
 
 
-def test_its_events_go_on_in_segments(tmp_path):
+def test_its_events_are_converted_to_segments(tmp_path):
     make(tmp_path)
     assert events(tmp_path, more=[event(7)]) == [event(number) for number in range(1, 7)]
     assert sorted(path.name for path in tmp_path.iterdir()) == ["events", "events.end", "history"]

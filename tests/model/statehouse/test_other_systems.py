@@ -1,4 +1,4 @@
-"""Where names of Linux are missing, `statehoused` and `shardex` work or say in one sentence why not."""
+"""Without Linux-specific functions, `statehoused` and `shardex` either work or print a one-sentence error."""
 
 from __future__ import annotations
 

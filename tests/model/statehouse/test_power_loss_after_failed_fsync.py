@@ -1,4 +1,4 @@
-"""An fsync fails, the daemon is killed, starts again, and the machine loses power: what the second start showed is still there."""
+"""State that was recovered after a failed fsync and a kill survives a later power loss."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from killpoint.sim.session import run
 @pytest.mark.parametrize(
     ("before", "full"), [(("a:y", "-a:x"), False), (("a:x", "b:z"), True)], ids=["an older log is on the disk", "the disk is full"]
 )
-def test_what_a_start_showed_outlives_the_power_loss(storage, before, full):
+def test_recovered_state_survives_the_power_loss(storage, before, full):
     actions = (
         Call(0.0, "c1", "write", {"number": 1, "changes": before}),
         Inject(1.0, FsyncError(target="db", duration=0.1)),

@@ -29,7 +29,7 @@ def write(client: Statehouse, agent: str, **values: dict[str, Any] | None) -> in
     return tx.commit()
 
 
-def test_the_daemon_is_well_and_says_which_it_is(client: Statehouse) -> None:
+def test_health_and_version(client: Statehouse) -> None:
     assert client.health() == "ok"
     version, git_sha = client.version()
     assert version[0].isdigit()
@@ -111,7 +111,7 @@ def test_a_message_beyond_the_limit_is_refused_and_one_below_it_can_be_read_agai
     assert client.get_state(agent_id="large", key="k").value == {"text": "x" * 3_999_000}
 
 
-def test_what_would_keep_others_waiting_is_a_transaction_error(client: Statehouse) -> None:
+def test_an_oversized_value_is_a_transaction_error(client: Statehouse) -> None:
     with pytest.raises(TransactionError, match="more than 50000 values: use several records"):
         write(client, "many", k={"n": [None] * 900_000})
     tx = client.begin_transaction()
@@ -123,7 +123,7 @@ def test_what_would_keep_others_waiting_is_a_transaction_error(client: Statehous
     assert client.list_keys(agent_id="many") == []
 
 
-def test_as_deep_as_this_client_can_write_it_can_read_back_everywhere(client: Statehouse) -> None:
+def test_the_deepest_writable_value_is_readable_by_every_call(client: Statehouse) -> None:
     def nested(levels: int) -> dict[str, Any]:
         return {"d": nested(levels - 1)} if levels else {}
 
@@ -142,12 +142,12 @@ def test_as_deep_as_this_client_can_write_it_can_read_back_everywhere(client: St
     assert len(list(client.replay(agent_id="deep"))) == deepest() - 19
 
 
-def test_what_is_no_json_is_refused(client: Statehouse) -> None:
+def test_a_value_that_is_not_json_is_rejected(client: Statehouse) -> None:
     with pytest.raises(TransactionError, match="not a finite number"):
         write(client, "nan", k={"n": float("nan")})
 
 
-def test_killed_and_begun_again_it_has_what_was_committed_and_the_client_reconnects(tmp_path: Path) -> None:
+def test_commits_survive_a_kill_and_the_client_reconnects(tmp_path: Path) -> None:
     with daemon(tmp_path) as first:
         address = first.address()
         client = Statehouse(url=address)

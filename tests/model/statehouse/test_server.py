@@ -1,4 +1,4 @@
-"""The server with clients that are slow, wrong, or gone, while another one goes on."""
+"""Slow, misbehaving and vanished clients do not affect the server's other clients."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ Raw = Callable[[trio.SocketStream], Awaitable[object]]
 
 
 def raw(act: Raw) -> Callable[[Host], Awaitable[None]]:
-    """A host that does something with a bare connection."""
+    """Return a host program that runs a function on a raw connection."""
 
     async def program(host: Host) -> None:
         stream = await trio.open_tcp_stream("server", 50051)
@@ -45,7 +45,7 @@ def raw(act: Raw) -> Callable[[Host], Awaitable[None]]:
 
 
 async def steady(host: Host, statehouse: Statehouse) -> None:
-    """Another client: whatever the first does, this one gets each answer within a second."""
+    """Run a well-behaved client, which must get each response within a second."""
     for number in range(30):
         with trio.fail_after(1.0):
             async with statehouse.begin_transaction() as tx:
@@ -60,7 +60,7 @@ def played(act: Raw) -> object:
 
 
 async def until_closed(stream: trio.SocketStream) -> bytes:
-    """All that the server says before it hangs up."""
+    """Return all bytes that the server sends before it closes the connection."""
     received = b""
     try:
         while data := await stream.receive_some():
@@ -71,7 +71,7 @@ async def until_closed(stream: trio.SocketStream) -> bytes:
 
 
 async def talk(stream: trio.SocketStream, http: Http2, until: Callable[[list[Event]], bool]) -> list[Event]:
-    """Exchange bytes until something has come."""
+    """Exchange bytes until an event arrives."""
     events: list[Event] = []
     while not until(events):
         data, http.out = bytes(http.out), bytearray()
@@ -102,7 +102,7 @@ def test_garbage_is_answered_with_a_reason_and_a_closed_connection() -> None:
 
 
 @pytest.mark.parametrize("size", [0, 5, 40, 60])
-def test_who_sends_half_a_beginning_and_then_nothing_is_closed_after_a_while(size: int) -> None:
+def test_a_client_that_stalls_in_its_preface_is_disconnected(size: int) -> None:
     async def act(stream: trio.SocketStream) -> float:
         http = Http2(client=True)
         http.request(block("Health"), frame(b""))
@@ -116,7 +116,7 @@ def test_who_sends_half_a_beginning_and_then_nothing_is_closed_after_a_while(siz
     assert 10 < waited < 100
 
 
-def test_half_a_message_and_then_a_closed_connection_harm_nobody() -> None:
+def test_a_disconnect_within_a_message_is_harmless() -> None:
     async def act(stream: trio.SocketStream) -> None:
         http = Http2(client=True)
         http.request(block("Write"), frame(m.encode(m.WriteRequest("t", "", "a", "k", {"x": "y" * 1000}))))
@@ -199,14 +199,14 @@ async def fill(statehouse: Statehouse, count: int) -> None:
             await tx.write("much", "k", {"text": "x" * 100_000, "n": number})
 
 
-def test_a_replay_goes_as_fast_as_its_reader_and_stops_when_he_gives_up() -> None:
+def test_a_replay_follows_its_readers_pace_and_stops_on_cancel() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
         first = http.request(block("Replay"), frame(m.encode(m.ReplayRequest("default", "much"))))
         events = await talk(stream, http, lambda events: len(events) > 3)
-        await trio.sleep(5.0)  # virtual: the server must not fall over what it cannot send
+        await trio.sleep(5.0)  # virtual time: the server must cope with output that it cannot send
         http.reset(first, 8)
         http.request(block("Health"), frame(b""))
         assert not ended(events)
@@ -216,7 +216,7 @@ def test_a_replay_goes_as_fast_as_its_reader_and_stops_when_he_gives_up() -> Non
     world({"reader": client(act)}, seconds=30.0)
 
 
-def test_a_server_that_ends_finishes_what_was_begun_and_takes_nothing_new() -> None:
+def test_a_stopping_server_finishes_open_calls_and_accepts_no_new_ones() -> None:
     async def ending(host: Host) -> None:
         stop, began = trio.Event(), trio.current_time()
         async with trio.open_nursery() as nursery:
@@ -265,7 +265,7 @@ def test_a_call_ends_at_its_deadline_however_long_its_reader_sleeps() -> None:
     world({"reader": client(act)}, seconds=30.0)
 
 
-def test_a_silent_client_is_asked_for_a_sign_of_life_and_one_without_is_closed() -> None:
+def test_a_silent_client_is_pinged_and_dropped_if_it_does_not_answer() -> None:
     async def act(stream: trio.SocketStream) -> tuple[float, int]:
         http = Http2(client=True)
         http.request(block("Health"), frame(b""))
@@ -322,7 +322,7 @@ def test_a_message_is_read_as_soon_as_it_is_there() -> None:
     assert read_message(body, 10, start=8) == (b"", 13)
 
 
-def test_a_defect_of_one_method_ends_its_call_and_is_told() -> None:
+def test_a_bug_in_one_method_ends_its_call_and_is_logged() -> None:
     lines: list[str] = []
 
     async def flawed(host: Host) -> None:
@@ -346,7 +346,7 @@ def test_a_defect_of_one_method_ends_its_call_and_is_told() -> None:
     assert line.startswith("defect: /a failed: ZeroDivisionError: ")
 
 
-def test_damaged_data_are_no_defect_of_the_daemon_but_a_status_of_their_own() -> None:
+def test_damaged_data_has_its_own_status() -> None:
     told = explain(DamageError("archive 3 cannot be read"))
     assert told is not None
     assert (told.status, told.message) == (Status.DATA_LOSS, "archive 3 cannot be read")

@@ -1,4 +1,4 @@
-"""What Statehouse's invariants say is what the record shows, and names who saw it, and where."""
+"""The verdicts of Statehouse's invariants match the history, and name the relevant clients and operations."""
 
 import pytest
 
@@ -20,7 +20,7 @@ ALL = (StartsAgain(), IdleLosesNothing(), DamageIsTold(), GoneWhole(), AllOrNoth
 
 
 def judged(prop, *lines):
-    """The verdict on names of faults, incidents of the host, its observations, and (function, argument, result) of clients."""
+    """Return the verdict on a history of fault names, incidents, host observations and (function, argument, result) operations."""
     events = []
     for line in lines:
         index, time = len(events), len(events) / 10
@@ -49,14 +49,14 @@ def entry(commit_ts, *operations):
 
 
 def audit(**agents):
-    """Of each agent the history, and the states of its records."""
+    """Build an audit from each agent's history and record states."""
     rows = []
     for agent, (history, states) in agents.items():
         rows.append((agent, history, states, tuple(record for record, _, number, _ in states if number is not None)))
     return "audit", None, tuple(rows)
 
 
-def test_a_change_of_another_transaction_is_not_told_as_a_deletion():
+def test_a_change_of_another_transaction_is_not_reported_as_a_deletion():
     history = (entry(1, ("a:x", 1, 5), ("a:y", 1, 6)),)
     verdict = judged(AllOrNothing(), wrote(5, "a:x"), ("replay", "a", history))
     assert verdict.reason == "the history of a has a:x, a:y = 6 in transaction 5, which was to have a:x there"
@@ -78,7 +78,7 @@ def test_a_transaction_that_both_agents_have_is_not_said_to_be_missing():
     assert verdict.reason == "transaction 5 appears twice in the history of a, with commit_ts 1 and 2"
 
 
-def test_states_that_differ_in_their_time_only_are_told_apart():
+def test_states_that_differ_only_in_commit_ts_are_distinguished():
     verdict = judged(ReplayIsState(), audit(a=((entry(1, ("a:x", 1, 5)),), (("a:x", 1, 5, 2),))))
     assert verdict.reason == "c0's audit shows version 1 of a:x as number 5 (commit_ts 2), and as number 5 (commit_ts 1)"
     verdict = judged(ReplayIsState(), ("read", "a:x", ("a:x", 1, 5, 2)), ("read", "a:x", ("a:x", 1, 6, 2)))
@@ -89,7 +89,7 @@ def test_states_that_differ_in_their_time_only_are_told_apart():
     assert verdict.reason == "a:x was never written, and its history ends with version 1, number 5 (commit_ts 1)"
 
 
-def test_what_failed_and_what_was_abandoned_are_told_apart():
+def test_failed_and_abandoned_transactions_are_distinguished():
     seen = "read", "a:x", ("a:x", 1, 5, 1)
     verdict = judged(GoneWhole(), ("write", (5, ("a:x",)), Outcome.FAIL), seen)
     assert verdict.reason == "c0 was told that transaction 5 had failed, and c2's read shows it"
@@ -104,7 +104,7 @@ def test_a_history_with_a_gap_names_its_agent():
     assert reason == "in the history of a commit_ts 1 follows commit_ts 2"
 
 
-def test_what_a_daemon_had_committed_is_told_as_it_was():
+def test_the_commit_count_before_a_crash_is_reported_exactly():
     had, more = {"committed": 3, "pending": 1}, {"recovered": 9}
     verdict = judged(IdleLosesNothing(synced=False), had, "power-loss", more)
     assert verdict.reason.endswith("it had committed 3 when it died, with 1 more under way, and came back with 9")
@@ -134,11 +134,11 @@ def test_a_read_whose_messages_may_be_late_is_not_blamed_on_a_full_disk(fault):
 
 
 @pytest.mark.parametrize("prop", ALL)
-def test_each_invariant_says_what_held(prop):
+def test_each_valid_verdict_has_a_specific_reason(prop):
     assert judged(prop).reason == prop.start().held
 
 
 @pytest.mark.parametrize("prop", [StartsAgain(), IdleLosesNothing(), ReadsGoOn()])
-def test_after_damage_nothing_is_said_to_hold(prop):
+def test_no_guarantee_is_claimed_after_damage(prop):
     lines = {"refused": ("DamageError", "a record is damaged")}, {"recovered": 7}, ("read", "a:x", Outcome.FAIL)
     assert judged(prop, "disk-loss", *lines).reason == "nothing is demanded after disk-loss"

@@ -16,7 +16,7 @@ from killpoint.sim.world import World
 
 
 def play(service: Callable[[Host], Awaitable[object]], used: Callable[[], int] | None = None) -> World:
-    """A service that takes `used()` bytes, on a host with a limit of 100, and a client that writes until it has 20 answers."""
+    """Run a service that uses `used()` bytes under a limit of 100, and a client that writes until it has 20 responses."""
 
     async def server(host: Host) -> None:
         lines: list[str] = []
@@ -44,7 +44,7 @@ async def daemon(host: Host) -> None:
     await live(SETTINGS, log=lambda _: None)
 
 
-def test_a_service_that_fails_or_ends_is_begun_again() -> None:
+def test_a_service_that_fails_or_exits_is_restarted() -> None:
     runs = count(1)
 
     async def service(host: Host) -> None:
@@ -61,7 +61,7 @@ def test_a_service_that_fails_or_ends_is_begun_again() -> None:
     assert 15 <= seen["restarts"] <= 21
 
 
-def test_a_service_that_takes_too_much_memory_is_begun_again() -> None:
+def test_a_service_above_its_memory_limit_is_restarted() -> None:
     def used() -> int:
         return int(trio.current_time() * 100) % 300 // 2  # beyond the limit for one second of three
 

@@ -1,4 +1,4 @@
-"""A commit of which the disk does not say whether it was written: whoever asks is told nothing that a restart could refute."""
+"""For a commit with an unknown outcome, the daemon gives no answer that a restart could contradict."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ VALUE = {"number": 2, "padding": "." * 20_000}
 
 
 async def apply(engine, txn):
-    """Commit a transaction that comes as a whole."""
+    """Commit a whole transaction in one call."""
     results, told = [], trio.Event()
 
     def tell(result):
@@ -36,14 +36,14 @@ async def at_once(engine, ask, txn):
 
 
 async def late(engine, ask, txn):
-    """When its time is over, and somebody else has begun a transaction."""
+    """Retry after the deadline, once another transaction has begun."""
     await trio.sleep(1)
     engine.begin()
     return await ask(engine, txn)
 
 
 async def much_later(engine, ask, txn):
-    """When its writes are kept no longer."""
+    """Retry after the transaction's writes were discarded."""
     await trio.sleep(transactions.KEPT + 2)
     engine.begin()
     return await ask(engine, txn)
@@ -73,7 +73,7 @@ FSYNC, FULL = DiskTrouble(fails="fsync"), DiskTrouble(fails="full")
 @pytest.mark.parametrize("ask", [Engine.commit, apply], ids=["staged", "whole"])
 @pytest.mark.parametrize("then", [FSYNC, FULL], ids=["it goes on failing", "it is full"])
 @pytest.mark.parametrize("when", [at_once, late, much_later, to_abort, stopping, behind_another])
-def test_what_is_told_of_it_stays_true(monkeypatch, storage, ask, then, when):
+def test_its_reported_outcome_stays_true(monkeypatch, storage, ask, then, when):
     monkeypatch.setattr(transactions, "KEPT", 3.0)
     host = Host(storage=storage)
 
@@ -128,7 +128,7 @@ def test_it_takes_no_writes_and_is_committed_when_the_disk_works_again():
         host.world.bury()
 
 
-def test_one_that_expires_after_it_was_decided_says_so():
+def test_a_transaction_that_expires_after_being_decided_is_reported_as_expired():
     known = transactions.Transactions()
     known.begin("txn", 0, 1)
     known.undecided("txn")
@@ -142,7 +142,7 @@ def test_one_that_expires_after_it_was_decided_says_so():
     assert known.held == 0
 
 
-def test_one_that_is_being_committed_cannot_be_called_aborted():
+def test_a_running_commit_cannot_be_aborted():
     known = transactions.Transactions()
     known.begin("txn", 0, 10)
     known.open("txn", 0).committing = True
@@ -150,7 +150,7 @@ def test_one_that_is_being_committed_cannot_be_called_aborted():
         known.abort("txn", 0)
 
 
-def test_without_room_a_transaction_is_refused_for_good_unless_it_came_before(monkeypatch):
+def test_a_transaction_above_the_limit_is_aborted_unless_it_is_undecided(monkeypatch):
     monkeypatch.setattr(transactions, "MOST_HELD", 50_000)
 
     async def program(engine):

@@ -1,7 +1,6 @@
-"""A program with a segmented log and a snapshot, on a host that loses power or is killed at one disk operation after the other.
+"""A program with a segmented log and a snapshot, crashed at each disk operation in turn.
 
-A record says in which life of the program it was written.  So one that was never durable, and comes back behind others that took its
-place, is told from those.
+Each record names the incarnation that wrote it.  That exposes an unsynced record that reappears after the records that replaced it.
 """
 
 from __future__ import annotations
@@ -21,17 +20,17 @@ from killpoint.sim.world import World
 
 DIRECTORY, SNAPSHOT = Path("/log"), Path("/snapshot")
 SIZE = 2048
-"""Bytes of a segment: several sectors, which tear apart."""
+"""The segment size in bytes.  It spans several sectors, so that writes can tear."""
 KEEP = ("none", "subset:{}", "all", "subset:{}", None)
-"""What a power loss leaves of what was not synced, in turn; None is a process kill."""
+"""The crashes to try: which unsynced data survives a power loss, or None for a process kill."""
 
 
 class Violation(AssertionError):
-    """What the log promised does not hold."""
+    """The log broke one of its guarantees."""
 
 
 class Program:
-    """One life: opens the log, checks it, commits, and takes snapshots.  Rules that planted bugs break are small methods."""
+    """One incarnation, which opens and checks the log, commits, and takes snapshots.  Planted bugs override its methods."""
 
     log_type = SegmentedLog
     commits = 9
@@ -58,7 +57,7 @@ class Program:
         await trio.sleep_forever()
 
     def start(self):
-        """No crash is damage, what was promised is there, and what came back is no older than what is before it."""
+        """Check that the log is undamaged, has every acknowledged record, and has no record from an older incarnation after a newer one."""
         log = self.log_type.open(DIRECTORY, segment_size=SIZE, strict=True)
         if SNAPSHOT.exists():
             self.state = msgspec.json.decode(SNAPSHOT.read_bytes())
@@ -74,7 +73,7 @@ class Program:
         return log
 
     def commit(self, log, number):
-        """A group of one to four appends, and one fsync."""
+        """Make one to four appends, then sync once."""
         for _ in range(number % 4 + 1):
             texts = self.texts(len(self.state) + 1)
             self.state += texts
@@ -82,20 +81,20 @@ class Program:
         log.sync()
 
     def texts(self, following):
-        """One record or two.  What takes the place of a lost one is as long, so that what followed that one would fit."""
+        """Return one or two records.  A replacement is as long as the lost record, so that stale frames after it would line up."""
         return [f"{self.life} {number} {'.' * (97 * number % 400)}" for number in range(following, following + 1 + following % 2)]
 
     def cut(self, log):
-        """The log is truncated when the snapshot is durable."""
+        """Make the snapshot durable, then truncate the log."""
         replace_ordinary(SNAPSHOT, msgspec.json.encode(self.state))
         log.truncate_before(len(self.state) + 1)
 
 
 def crash_everywhere(program=Program, *, step=1, again=(1, 4, 7, 12)):
-    """Crash at each disk operation of a life, then at one of the next, which begins with a recovery.  Returns the number of crashes.
+    """Crash at each disk operation, and again in the next incarnation.  Return the number of crashes.
 
     Raises:
-        Violation: a later life does not find what an earlier one was promised.
+        Violation: A later incarnation lacks an acknowledged record.
     """
     operation = 0
     while crash(program, operation + step, again[operation // step % len(again)]):
@@ -104,7 +103,7 @@ def crash_everywhere(program=Program, *, step=1, again=(1, 4, 7, 12)):
 
 
 def crash(program, operation, later):
-    """One run with two crashes; False if it had ended before the first."""
+    """Run once with two crashes.  Return False if the run ended before the first."""
     world = World({"n1": program(1, ())}, seed=operation, noise=NoiseSource(operation, Noise(), ()))
     machine = world.machines["n1"]
     try:

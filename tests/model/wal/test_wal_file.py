@@ -1,4 +1,4 @@
-"""A log file keeps what was synced, through process kills and power losses."""
+"""A log file keeps synced records through process kills and power losses."""
 
 import pytest
 import trio
@@ -8,7 +8,7 @@ from killpoint.model.wal.segment import Header
 
 
 class Disk:
-    """Just enough of a disk: `cached` is what programs see, `durable` what a power loss leaves."""
+    """A minimal disk.  Programs see `cached`, and `durable` survives a power loss."""
 
     def __init__(self):
         self.cached: dict[str, bytes] = {}
@@ -42,7 +42,7 @@ class Disk:
         self.names = {name for name in self.cached if name.rpartition("/")[0] == path}
 
     def power_loss(self, keep: int = 0):
-        """Lose what was not synced, but for `keep` bytes."""
+        """Drop all unsynced data except `keep` bytes."""
         self.cached = {
             name: self.synced.get(name, b"") + self.cached[name][len(self.synced.get(name, b"")) :][:keep] for name in self.names
         }

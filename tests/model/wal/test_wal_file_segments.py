@@ -1,4 +1,4 @@
-"""A log on a host's disk goes on in another file when one is full, and no crash costs it what was durable."""
+"""A log on a host's disk starts a new file when one is full, and no crash loses a durable record."""
 
 import re
 
@@ -12,7 +12,7 @@ from killpoint.model.wal import file as wal_file
 
 
 class Rotating(Program):
-    """Appends records of different lengths to files of 300 bytes, and now and then keeps the last ones only."""
+    """Appends records of varying length to 300-byte files, and occasionally keeps only the last ones."""
 
     async def __call__(self, host):
         wal = WalFile(host.disk, "logs/a.wal", 300)
@@ -40,7 +40,7 @@ class Rotating(Program):
         await trio.sleep_forever()
 
 
-def test_no_crash_costs_what_was_durable():
+def test_no_crash_loses_a_durable_record():
     assert crash_everywhere(Rotating) > 80
 
 
@@ -50,14 +50,14 @@ async def not_synced(disk, path, data):
 
 
 @pytest.mark.parametrize(("detail", "without"), [("_draft", not_synced), ("_folder", lambda _path: "")], ids=["content", "name"])
-def test_a_file_must_be_durable_before_the_log_goes_on_in_it(monkeypatch, detail, without):
+def test_a_file_must_be_durable_before_records_are_appended_to_it(monkeypatch, detail, without):
     monkeypatch.setattr(wal_file, detail, without)
     with pytest.raises(Violation):
         crash_everywhere(Rotating)
 
 
 def written(records):
-    """A disk with a log of several files."""
+    """Return a disk that holds a log of several files."""
     disk = Disk()
 
     async def write():
@@ -112,7 +112,7 @@ def test_damage_in_any_file_is_named():
         disk.cached[name] = whole
 
 
-def test_what_a_crash_has_left_of_an_earlier_log_is_removed():
+def test_leftover_files_of_a_replaced_log_are_removed():
     disk, files = written(RECORDS)
     earlier = disk.cached[files[2]]
 

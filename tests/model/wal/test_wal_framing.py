@@ -1,4 +1,4 @@
-"""Which bytes of a log can be believed."""
+"""Encoding and scanning frames of format version 1."""
 
 import random
 from itertools import accumulate
@@ -21,7 +21,7 @@ LOG = log_of(RECORDS)
 ENDS = (0, *accumulate(HEADER_SIZE + len(record) for record in RECORDS))
 
 
-def test_what_was_encoded_is_scanned():
+def test_encoded_records_round_trip():
     found = scan(LOG)
     assert found.records == RECORDS
     assert (found.ending, found.offset) == (Ending.CLEAN, len(LOG))
@@ -53,14 +53,14 @@ def test_every_bit_of_every_frame_counts_and_only_the_last_frame_can_be_torn():
                 assert found.offset == ENDS[frame]
 
 
-def test_corruption_says_where_the_valid_record_behind_it_is():
+def test_corruption_reports_the_offset_of_the_next_valid_record():
     damaged = LOG[: ENDS[1]] + bytes(ENDS[2] - ENDS[1]) + LOG[ENDS[2] :]
     found = scan(damaged)
     assert found.ending is Ending.CORRUPT
     assert found.reason == f"record 1 cannot be read, but a valid record follows it at offset {ENDS[2]}"
 
 
-def test_a_frame_is_valid_only_at_its_offset_and_in_its_turn():
+def test_a_frame_is_valid_only_at_its_offset_and_sequence_number():
     frame = encode(b"moved", 0, 0)
     assert scan(frame).records == (b"moved",)
     assert scan(LOG + encode(b"x", len(RECORDS), 0)).records == RECORDS
@@ -80,7 +80,7 @@ def test_zeros_behind_the_log_are_a_torn_tail():
         assert scan(LOG + bytes(count)).ending is Ending.TORN
 
 
-def test_what_cannot_be_framed_is_refused():
+def test_out_of_range_frames_are_rejected():
     with pytest.raises(ValueError, match="record -1"):
         encode(b"", -1, 0)
     with pytest.raises(ValueError, match="offset -5"):

@@ -19,14 +19,14 @@ WRITTEN = bytes.fromhex(
 
 
 def with_log(disk, data):
-    """A disk with such a file, durable."""
+    """Return a disk with such a file, already durable."""
     disk.cached["log"] = disk.synced["log"] = data
     disk.names = {"log"}
     return disk
 
 
 def recovered(data):
-    """What a host's log finds, and what the next start finds after one more record and a power loss."""
+    """Return the recovered records, and the records after one more append and a power loss."""
     disk = with_log(Disk(), data)
 
     async def main():
@@ -41,7 +41,7 @@ def recovered(data):
     return found, trio.run(WalFile(disk, "log").recover)
 
 
-def test_a_hosts_log_opens_and_goes_on():
+def test_an_old_log_opens_and_accepts_appends():
     assert recovered(WRITTEN) == (RECORDS, (*RECORDS, b"next"))
 
 
@@ -51,7 +51,7 @@ def test_a_hosts_log_whose_last_write_was_torn_opens_without_it(torn):
 
 
 class Dying(Disk):
-    """Dies at an operation."""
+    """A disk that crashes at a given operation."""
 
     left = -1
 
@@ -78,14 +78,14 @@ def test_a_hosts_log_is_whole_wherever_its_conversion_is_interrupted():
     pytest.fail("the conversion never ended")
 
 
-def test_a_log_in_one_file_can_go_on_in_segments(tmp_path):
+def test_a_single_file_log_converts_to_segments(tmp_path):
     (tmp_path / "log").write_bytes(WRITTEN)
     with SegmentedLog.open(tmp_path / "segments") as log:
         log.append(scan(read_file(tmp_path / "log")).records)
         assert tuple(record for _, record in log.records()) == RECORDS
 
 
-def test_what_is_lost_is_told_by_number():
+def test_lost_records_are_reported_by_number():
     damaged = WRITTEN[:20] + bytes(25) + WRITTEN[45:]
     with pytest.raises(DamageError, match="records 0 to 1 cannot be read, but a valid record follows them at offset 45") as refused:
         recovered(damaged)
@@ -102,7 +102,7 @@ SEGMENT = bytes.fromhex(
 """The same records in the first segment of a log, as version 2 has them."""
 
 
-def test_the_format_of_segments_stays(tmp_path):
+def test_the_segment_format_is_unchanged(tmp_path):
     def write(directory):
         with SegmentedLog.open(directory, segment_size=512) as log:
             log.append(RECORDS[:2])

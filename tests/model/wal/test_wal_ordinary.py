@@ -21,7 +21,7 @@ USED = sum(map(len, RECORDS)) + len(RECORDS) * HEADER_SIZE
 
 
 def on_a_host(act):
-    """Run a function of the disk's troubles on a simulated host."""
+    """Run a function on a simulated host, with control over its disk faults."""
     done = []
 
     async def program(host):

@@ -1,4 +1,4 @@
-"""What a program gets from a segmented log."""
+"""The interface of the segmented log."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def names(directory, ending=".kwl"):
 
 
 def fill(directory, numbers, **options):
-    """A log to which these were appended, each synced."""
+    """Create a log with these records, syncing after each."""
     log = SegmentedLog.open(directory, **({"segment_size": 512} | options))
     for number in numbers:
         log.append([b"%d" % number * 50])
@@ -40,13 +40,13 @@ def test_records_have_numbers_from_one_on(tmp_path):
         assert list(log.records(5)) == []
 
 
-def test_a_log_that_was_not_closed_says_so(tmp_path):
+def test_an_unclosed_log_is_reported(tmp_path):
     fill(tmp_path, range(3))
     log = SegmentedLog.open(tmp_path)
     assert (log.report.records, log.report.closed, log.report.torn) == (3, False, None)
 
 
-def test_what_is_appended_at_once_may_be_larger_than_a_segment(tmp_path):
+def test_one_append_may_exceed_the_segment_size(tmp_path):
     records = [bytes([number]) * size for number, size in enumerate((10, 5000, 100_000, 0, 4096, 4097))]
     with fill(tmp_path, range(3)) as log:
         assert log.append(records) == 9
@@ -71,7 +71,7 @@ def test_truncation_removes_whole_segments_and_uses_them_again(tmp_path):
         assert [(number, record[:3]) for number, record in log.records(20)] == [(number, b"%d" % (number + 99)) for number in range(20, 51)]
 
 
-def test_a_log_that_ends_before_the_snapshot_goes_on_behind_it(tmp_path):
+def test_a_log_that_ends_before_the_snapshot_continues_after_it(tmp_path):
     with fill(tmp_path, range(3)) as log:
         log.truncate_before(11)
         assert list(log.records()) == []
@@ -113,7 +113,7 @@ def test_a_newer_version_is_refused(tmp_path):
         SegmentedLog.open(tmp_path)
 
 
-def test_a_missing_segment_is_told(tmp_path):
+def test_a_missing_segment_is_reported(tmp_path):
     fill(tmp_path, range(100, 112)).close()
     (_, second, *_) = names(tmp_path)
     (tmp_path / second).unlink()
@@ -124,7 +124,7 @@ def test_a_missing_segment_is_told(tmp_path):
     assert [number for number, _ in log.records()] == [1, 2, *range(5, 13)]
 
 
-def test_sizes_that_no_segment_can_have(tmp_path):
+def test_invalid_segment_sizes_are_rejected(tmp_path):
     for size in (0, 511, 2**31 + 1):
         with pytest.raises(ValueError, match=f"a segment has 512 to 2147483648 bytes, not {size}"):
             SegmentedLog.open(tmp_path / "log", segment_size=size)
@@ -140,7 +140,7 @@ def test_a_closed_log_refuses(tmp_path):
 
 
 class TakesDamageForTorn(SegmentedLog):
-    """Ends at the first frame that cannot be read."""
+    """A buggy log that ends at the first unreadable frame."""
 
     def survey(self, data, segment, until):
         found = super().survey(data, segment, until)
@@ -149,7 +149,7 @@ class TakesDamageForTorn(SegmentedLog):
 
 
 class Unnumbered(SegmentedLog):
-    """Frames without numbers: a reader counts."""
+    """A buggy log that counts frames instead of using their sequence numbers."""
 
     def records(self, first=None):
         for number, (_, record) in enumerate(super().records(first), first or self.first_sequence):
@@ -157,7 +157,7 @@ class Unnumbered(SegmentedLog):
 
 
 @pytest.mark.parametrize(("log_type", "numbers"), [(SegmentedLog, [1, 2, 4, 5]), (TakesDamageForTorn, [1, 2]), (Unnumbered, [1, 2, 3, 4])])
-def test_damage_in_the_middle_costs_what_is_damaged(tmp_path, log_type, numbers):
+def test_damage_in_the_middle_loses_only_the_damaged_records(tmp_path, log_type, numbers):
     fill(tmp_path, range(1, 6), segment_size=4096).close()
     path = tmp_path / names(tmp_path)[0]
     path.write_bytes(path.read_bytes().replace(b"33333", b"33833", 1))
@@ -205,7 +205,7 @@ def test_after_an_error_of_the_disk_the_log_is_opened_again(fails):
 
 
 @pytest.mark.parametrize("fails", ["write", "fsync"])
-def test_after_an_error_of_the_disk_the_log_can_go_on_without_what_failed(fails):
+def test_roll_back_drops_failed_records_after_a_disk_error(fails):
     async def program(host):
         log = fill("/log", range(100, 103), segment_size=4096)
         trouble, troubles = DiskTrouble(fails=fails), world.machines["n1"].disk_troubles

@@ -1,4 +1,4 @@
-"""A segmented log keeps what it promised when its host dies at any disk operation, recovery included; and a log with a bug does not."""
+"""A segmented log keeps its guarantees after a crash at any disk operation, even during recovery.  Buggy logs do not."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_a_crash_at_each_disk_operation():
 
 
 class RollsBack(Program):
-    """Drops some records again, as long as those that take their place."""
+    """Rolls back some records, which have the same length as their replacements."""
 
     gone: ClassVar[set[str]] = set()
 
@@ -45,12 +45,12 @@ class RollsBack(Program):
         super().commit(log, number)
 
 
-def test_what_was_rolled_back_does_not_come_back_after_a_crash():
+def test_rolled_back_records_do_not_return_after_a_crash():
     assert crash_everywhere(RollsBack, step=2) > 50
 
 
 class OnlyForgets(SegmentedLog):
-    """Goes on in the same segment, and writes over what was dropped."""
+    """A buggy rollback that overwrites the dropped records in the same segment."""
 
     def append(self, records):
         self.before = self._end
@@ -60,7 +60,7 @@ class OnlyForgets(SegmentedLog):
         self._next, self._end = self._durable, self.before
 
 
-def test_a_log_that_only_forgets_what_was_rolled_back_finds_it_again():
+def test_a_rollback_in_place_lets_records_return():
     with pytest.raises(Violation, match="what was dropped came back"):
         crash_everywhere(type("Forgetful", (RollsBack,), {"log_type": OnlyForgets}))
 
@@ -93,7 +93,7 @@ def test_a_segment_whose_name_is_not_made_durable_is_lost(monkeypatch):
 
 
 async def damaging(host):
-    """Two segments.  In each a record is changed, and the last two frames of the second were never synced: the first of them is lost."""
+    """Write two segments, each with a damaged record.  The last two frames are unsynced, and the first of them is lost."""
     log = SegmentedLog.open(DIRECTORY, segment_size=2048)
     for number in range(10, 16):
         log.append([b"%d" % number * 200])
@@ -111,7 +111,7 @@ async def damaging(host):
 
 
 async def recovering(host):
-    """What is left of it, and what is told to be lost."""
+    """Recover the log, and collect the surviving records and the reported losses."""
     log = SegmentedLog.open(DIRECTORY, segment_size=2048)
     lost = tuple((item.first, item.last) for item in log.report.damaged)
     host.observe(found=tuple((number, record[:2]) for number, record in log.records()), lost=lost, following=log.next_sequence)

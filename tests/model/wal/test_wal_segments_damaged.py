@@ -1,4 +1,4 @@
-"""A segmented log that was cut or changed anywhere: what is left is recovered, and what is lost is told."""
+"""A segmented log that is truncated or corrupted anywhere recovers its readable records and reports the rest."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Files:
         return SegmentedLog.open(self.directory, segment_size=SIZE, **options)
 
     def write(self, *, closed):
-        """The files of a log of three segments, with groups of one to three records."""
+        """Return the files of a log with three segments, written in groups of one to three records."""
         log = self.open()
         rest = list(RECORDS)
         group = 0
@@ -61,7 +61,7 @@ class Files:
 
 
 def check(disk, files, name, *, again=True):
-    """Open a damaged log: records and report together make the whole.  The next start finds the same, and `strict` refuses."""
+    """Check that each record of a damaged log is recovered or reported, that the next start agrees, and that `strict` rejects the log."""
     disk.put(files)
     log = disk.open()
     report = log.report
@@ -104,7 +104,7 @@ def test_each_file_cut_at_each_length(disk, closed):
 
 @pytest.mark.parametrize("closed", [True, False])
 def test_each_bit_flipped(disk, closed):
-    """Only of a log that was not closed can the last group be taken for a write that never ended."""
+    """Damage to the last group may look like a torn write only if the log was not closed."""
     files = disk.write(closed=closed)
     last = max(files)
     for name, data in files.items():

@@ -1,4 +1,4 @@
-"""Records that were never durable do not come back, whatever was left of them, and wherever it is."""
+"""Records that were never durable do not reappear, wherever their remains are."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ class Disk:
         return {path.name: path.read_bytes() for path in sorted(self.directory.iterdir())}
 
     def open(self, log_type=SegmentedLog):
-        """Opens the log; all that this writes is durable."""
+        """Open the log, and make its writes durable."""
         log = log_type.open(self.directory, segment_size=4 * SECTOR, strict=True)
         self.durable = self.read()
         return log
 
     def lose_power(self, kept):
-        """Of what was written since, the sectors with this text stay."""
+        """Lose power.  Of the newly written sectors, only those with this text survive."""
         for name, now in self.read().items():
             sectors = zip(in_sectors(now), in_sectors(self.durable[name]), strict=True)
             (self.directory / name).write_bytes(b"".join(new if kept in new else old for new, old in sectors))
@@ -46,7 +46,7 @@ def disk(tmp_path, monkeypatch):
 
 
 def append(log, *texts):
-    """The first fills what a segment's header leaves of its first sector."""
+    """Append records.  The first fills the rest of the header's sector."""
     for text, size in zip(texts, (448, 480), strict=False):
         log.append([text.ljust(size, b".")])
 
@@ -62,14 +62,14 @@ def lose_the_first_of_two(disk, log_type=SegmentedLog):
 
 
 class GoesOnBesideGhosts(SegmentedLog):
-    """Writes over what was lost, and leaves what can be read behind it."""
+    """A buggy log that overwrites a lost record and leaves the readable frames after it."""
 
     def survey(self, data, segment, until):
         return super().survey(data, segment, until)._replace(ghosts=())
 
 
 @pytest.mark.parametrize(("log_type", "found"), [(SegmentedLog, [b"new"]), (GoesOnBesideGhosts, [b"new", b"ghost"])])
-def test_a_record_behind_a_lost_one_does_not_follow_what_takes_its_place(disk, log_type, found):
+def test_a_record_after_a_lost_one_does_not_return_after_its_replacement(disk, log_type, found):
     lose_the_first_of_two(disk)
     log = disk.open(log_type)
     assert (log.report.torn.first, log.report.torn.last) == (1, 2) if found == [b"new"] else log.report.torn is None
@@ -79,14 +79,14 @@ def test_a_record_behind_a_lost_one_does_not_follow_what_takes_its_place(disk, l
 
 
 class TakesTornForDamaged(SegmentedLog):
-    """Anything valid behind a bad frame proves damage: right for one frame for each fsync only."""
+    """A buggy log that treats any valid frame after a bad one as damage.  That is correct only with one frame per fsync."""
 
     def survey(self, data, segment, until):
         found = super().survey(data, segment, until)
         return found._replace(next=found.ghosts[-1].stop) if found.ghosts else found
 
 
-def test_a_record_behind_a_lost_one_is_no_damage(disk):
+def test_an_unsynced_record_after_a_lost_one_is_not_damage(disk):
     lose_the_first_of_two(disk)
     with pytest.raises(DamageError, match="records 1 to 2 are lost"):
         disk.open(TakesTornForDamaged)
