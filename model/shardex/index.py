@@ -144,7 +144,7 @@ class Shardex:
 
     @classmethod
     def open(cls, directory: Path | str, *, read_only: bool = False, progress: Progress | None = None) -> Self:
-        """Open an index and replay its log.  After a crash this is all that is needed, unless a file is damaged.
+        """Open an index and replay its log.  This also recovers from a crash, unless a file is damaged.
 
         Args:
             directory: The directory of the index.

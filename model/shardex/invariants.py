@@ -397,7 +397,7 @@ class ExactIsBruteForce(_Rule):
     held: ClassVar[str] = "all scores match brute force, best first"
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
-        """Compare the scores with those of brute force."""
+        """Check the scores and their order against brute force."""
         probe = vector_of(look.probe, 0)
         scores = [sumprod(vector_of(*posting), probe) for posting in look.postings]
         for posting, score, told in zip(look.postings, scores, look.scores, strict=True):

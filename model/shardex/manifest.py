@@ -28,7 +28,7 @@ _HEAD = struct.Struct("<8sII")
 class Entry(msgspec.Struct, frozen=True, array_like=True):
     """The manifest's entry for a shard.
 
-    `count` includes removed postings.  `removed` is a bitmap of those, or empty if there are none.  `centroid` is that of the remaining
+    `count` includes removed postings.  `removed` is a bitmap of those, or empty if there are none.  `centroid` covers only the remaining
     postings.
     """
 

@@ -137,7 +137,7 @@ class Shard:
         return self._column("checksums", "<u4", 0).view(np.uint32)
 
     def cell(self, number: int) -> Vectors:
-        """Return the vectors of one cell, without loading those of other cells."""
+        """Return the vectors of one cell, without loading other cells."""
         found = self._cells.get(number)
         if found is None:
             first, last = self.starts[number : number + 2].tolist()

@@ -587,7 +587,7 @@ class Engine:
         return commit_ts
 
     def snapshot_label(self, records: Records) -> int:
-        """Return the `commit_ts` for a snapshot of `records`, which is that of their last transaction."""
+        """Return the `commit_ts` for a snapshot of `records`, which is the number of their last transaction."""
         return records.commit_ts
 
     # ---- reading

@@ -454,7 +454,7 @@ class _LastWaiterOnly(Wakeup):
 class OneStreamWoken(SharedConnection):
     """Each stream that waits for its flow-control window replaces the connection's wake-up event.
 
-    That works for one replay at a time, which is all that the client for trio does.  With two, the first waits for an event that is
+    That works with the trio client, which runs one replay per connection.  With two replays, the first waits for an event that is
     never set.
 
     Minimal trigger: 2 actions (write; two replays on one connection).

@@ -18,7 +18,7 @@ WINDOW = 512
 """Bytes of each stream's flow-control window.  It is so small that even a short replay waits for it."""
 
 SILENCE = 0.25
-"""Seconds without data after which the daemon is asked for its health."""
+"""Seconds without data after which a health call is sent."""
 
 PROBES = 2
 """Answered health calls in a row, without data for a replay, after which the open replays count as stalled."""

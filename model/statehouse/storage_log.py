@@ -227,7 +227,7 @@ class EventLog:
         return self._portions(max(start, 1), end, agent)
 
     def _portions(self, start: int, end: int, agent: Agent | None) -> Iterator[Sequence[Transaction]]:
-        """Yield batches of `agent`'s transactions, or of all for None.  Locate each batch anew, because a compaction may have moved it."""
+        """Yield batches of `agent`'s transactions, or of all for None.  Locate each batch again, because a compaction may have moved it."""
         while start <= end:
             archives, tail = self._view
             if start > tail.base:

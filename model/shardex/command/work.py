@@ -154,7 +154,7 @@ def _verify(options: Namespace) -> int:
     if wrong:
         verdict = "1 problem found" if len(wrong) == 1 else f"{len(wrong)} problems found"
     elif lost:
-        verdict = "no problems found, apart from the earlier losses above"
+        verdict = "consistent, but an earlier recovery dropped data"
     elif found.unchecked:
         verdict = "no problems found, but some checks were not possible"
     lines = [*wrong, *(f"not checked: {one}" for one in found.unchecked), *(f"dropped by an earlier recovery: {one}" for one in lost)]

@@ -48,7 +48,7 @@ REFUSED = {
     "a number that would change": ({"x": [2**53 + 1]}, "give it as text"),
     "a key that is no text": ({1: 2}, "not a string"),
     "half a character": ({"x": "\ud800"}, "not a string"),
-    "a list instead of an object": ([1], "a value is a dictionary"),
+    "a list instead of an object": ([1], "pass a dictionary"),
     "lists in lists": ({"x": json.loads("[" * 60 + "]" * 60)}, "nested too deeply"),
     "too many values": ({"x": [0] * (m.MOST + 1)}, f"more than {m.MOST} values"),
 }

@@ -144,20 +144,20 @@ BROKEN = {
 
 BROKEN_LATER = {
     "a frame beyond the limit": (b"\xff\xff\xff\0\0\0\0\0\1" + bytes(17000), "more than 16384"),
-    "data of no stream": (frame(0, 0, 7, b"x"), "no stream 7"),
-    "data of the connection": (frame(0, 0, 0, b"x"), "no stream 0"),
-    "a stream that only servers begin": (frame(1, 5, 2, BLOCK), "no stream 2"),
+    "data of no stream": (frame(0, 0, 7, b"x"), "stream 7 was never opened"),
+    "data of the connection": (frame(0, 0, 0, b"x"), "stream 0 was never opened"),
+    "a stream that only servers begin": (frame(1, 5, 2, BLOCK), "stream 2 was never opened"),
     "padding beyond the frame": (frame(1, 0xD, 1, b"\xff" + BLOCK), "more padding"),
-    "a header block cut by another frame": (frame(1, 1, 1, BLOCK[:5]) + frame(6, 0, 0, bytes(8)), "within a header block"),
-    "the rest of no header block": (frame(9, 4, 1, BLOCK), "not begun"),
+    "a header block cut by another frame": (frame(1, 1, 1, BLOCK[:5]) + frame(6, 0, 0, bytes(8)), "interrupted a header block"),
+    "the rest of no header block": (frame(9, 4, 1, BLOCK), "no preceding HEADERS"),
     "an endless header block": (frame(1, 1, 1, bytes(16000)) + frame(9, 0, 1, bytes(16000)) * 70, "more than 1048576 bytes"),
     "a compression that means nothing": (frame(1, 5, 1, b"\xff\xff\xff\xff\x0f"), "cannot be read"),
     "a header bomb": (frame(1, 5, 1, b"\x40\x01a\x7f\x81\x1e" + b"b" * 3968 + b"\xbe" * 5000), "cannot be read"),
     "a window that grows by nothing": (frame(8, 0, 0, bytes(4)), "grows by 0"),
     "a window that overflows": (frame(8, 0, 0, b"\x7f\xff\xff\xff"), "grows by"),
-    "settings of a strange length": (frame(4, 0, 0, b"x"), "strange length"),
-    "a push": (frame(5, 4, 1, bytes(4)), "a push"),
-    "a short ping": (frame(6, 0, 0, b"x"), "not 8 bytes"),
+    "settings of a strange length": (frame(4, 0, 0, b"x"), "invalid length"),
+    "a push": (frame(5, 4, 1, bytes(4)), "push is not supported"),
+    "a short ping": (frame(6, 0, 0, b"x"), "must have 8 bytes"),
 }
 
 
