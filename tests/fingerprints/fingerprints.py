@@ -28,7 +28,7 @@ SCENARIOS = {
     "statehouse": ("statehouse", None),
     "shardex": ("shardex", None),
     "register": (f"{HERE.parent / 'explore' / 'replicated_register.py'}:ReplicatedRegister", None),
-    "paxos": (f"{HERE.parent / 'explore' / 'test_explore_bridges.py'}:Paxos", None),
+    "paxos": (f"{HERE.parent / 'explore' / 'nemeses' / 'test_bridge_restart.py'}:Paxos", None),
 }
 
 

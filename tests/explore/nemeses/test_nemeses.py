@@ -107,7 +107,7 @@ def test_a_nemesis_may_yield_for_ever():
         (lambda ctx: [Inject(1.0, ctx.fault("cut"), "send")], "Inject takes a time, a Fault and optionally a Boundary"),
         (lambda ctx: [ctx.call(-1.0)], "virtual time starts at 0"),
         (lambda ctx: [ctx.call(1.0, "wirte")], "no operation 'wirte'"),
-        (lambda ctx: 1 / 0, r"ZeroDivisionError.*test_explore_nemeses\.py:\d+"),
+        (lambda ctx: 1 / 0, r"ZeroDivisionError.*test_nemeses\.py:\d+"),
     ],
 )
 def test_a_mistake_in_a_nemesis_is_reported_in_one_sentence(function, complaint):
