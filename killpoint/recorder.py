@@ -1,9 +1,7 @@
-"""What the clients of a real system saw, as a history that can be judged.
+"""Record the operations of a real system's clients as a history that Killpoint can check.
 
-A checker needs to know of each operation when it began, and when and how it ended; and that nobody knows how it ended where it timed out.
-Getting that right by hand is what goes wrong in hand-written logs, so this does it: events are numbered and timed under one lock, an
-exception makes the outcome unknown, and a client that goes on after that is another process, since its last operation may still take
-effect.
+Hand-written logs often get ordering and timeouts wrong.  `Recorder` numbers and timestamps events under one lock, and records an exception
+as an unknown outcome.  The client then continues under a new process name, because its last operation may still take effect.
 """
 
 from __future__ import annotations
@@ -31,27 +29,40 @@ __all__ = ["Attempt", "Recorder"]
 
 
 class Attempt:
-    """One operation while it runs: set `result` to what it returned."""
+    """An operation in progress, as yielded by `Recorder.call`.
+
+    Attributes:
+        result: Set this to the operation's return value.
+        failure: The reason passed to `fail`, or None.
+    """
 
     def __init__(self) -> None:
         self.result: object = None
         self.failure: str | None = None
 
     def fail(self, why: str = "failed") -> None:
-        """It certainly did not happen, and never will, whatever is raised now.  Do not say so of a timeout."""
+        """Record that the operation did not take effect and never will, even if the block then raises.
+
+        Do not call this after a timeout, whose outcome is unknown.
+
+        Args:
+            why: The error to store in the history.
+        """
         self.failure = why
 
 
 class Recorder:
-    """Operations of clients in threads or tasks of this process:
+    """A thread-safe recorder of the operations that clients in this process perform.
 
-        log = Recorder()
-        with log.call("c1", "put", ("x", 1)) as attempt:
-            attempt.result = store.put("x", 1)
+    Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
+    become their values, decimals become fractions, and dates, paths and UUIDs become strings.
 
-    Lists, sets, maps, arrays and dataclasses in arguments and results become tuples, members of enumerations their values, decimals
-    fractions, and dates, paths and UUIDs texts.  An exception is recorded as an unknown outcome, unless
-    `fail` was called before, and passed on.
+    Example:
+        >>> log = Recorder()
+        >>> with log.call("c1", "read") as attempt:
+        ...     attempt.result = 3
+        >>> log.history().operations[0].result
+        3
     """
 
     def __init__(self) -> None:
@@ -59,25 +70,35 @@ class Recorder:
         self._lock = threading.Lock()
         self._began = time.monotonic()
         self._operations = 0
-        self._lives: dict[str, int] = {}
+        self._incarnations: dict[str, int] = {}
 
     @contextmanager
     def call(self, process: str | int, function: str, argument: object = None) -> Iterator[Attempt]:
-        """Record an operation that begins here and ends where the `with` does.  A process has one at a time.
+        """Record one operation that lasts for the `with` block.
+
+        An exception propagates, and is recorded as an unknown outcome unless `Attempt.fail` was called.
+
+        Args:
+            process: The client's name.  A client may have only one operation open at a time.
+            function: The operation's name, such as `"read"`.
+            argument: The operation's argument.
+
+        Yields:
+            An `Attempt` on which to set the result.
 
         Raises:
-            HistoryError: the argument, or the result, is no value of a history and cannot be made one.
+            HistoryError: The argument or result cannot be converted to a history value.
         """
-        name, given, attempt = str(process), _value(argument), Attempt()
+        name, given, attempt = str(process), _to_value(argument), Attempt()
         with self._lock:
-            life, number = self._lives.setdefault(name, 1), self._operations
-            called = name if life == 1 else f"{name}/{life}"
+            incarnation, number = self._incarnations.setdefault(name, 1), self._operations
+            called = name if incarnation == 1 else f"{name}/{incarnation}"
             self._operations += 1
             self._events.append(Invoke(*self._now(), called, number, function, given))
         outcome, error, result = Outcome.INFO, "interrupted", None
         try:
             yield attempt
-            result = _value(attempt.result) if attempt.failure is None else None
+            result = _to_value(attempt.result) if attempt.failure is None else None
             outcome = Outcome.OK
         except Exception as unknown:
             error = f"{type(unknown).__name__}: {unknown}".removesuffix(": ").encode(errors="backslashreplace").decode()
@@ -86,45 +107,45 @@ class Recorder:
             outcome = outcome if attempt.failure is None else Outcome.FAIL
             with self._lock:
                 if outcome is Outcome.INFO:
-                    self._lives[name] = life + 1
+                    self._incarnations[name] = incarnation + 1
                 why = {Outcome.OK: None, Outcome.FAIL: attempt.failure, Outcome.INFO: error}[outcome]
                 self._events.append(Complete(*self._now(), called, number, outcome, result, why))
 
     def history(self) -> History:
-        """What was recorded so far, for `killpoint.check(history, "register")` and others.
+        """Return the history recorded so far, for example to pass to `killpoint.check`.
 
         Raises:
-            HistoryError: a process began an operation while another of its own was open.
+            HistoryError: A process began an operation while its previous one was still open.
         """
         with self._lock:
             return History(self._events)
 
     def save(self, path: str | Path) -> None:
-        """Write the history for `killpoint check`."""
+        """Write the history atomically to `path`, in the JSON Lines format that `killpoint check` reads."""
         write_history(self.history(), path)
 
     def _now(self) -> tuple[int, float]:
         return len(self._events), time.monotonic() - self._began
 
 
-def _value(thing: object) -> Value:
+def _to_value(thing: object) -> Value:
     if isinstance(thing, Mapping):
-        return tuple(sorted(((_value(key), _value(inner)) for key, inner in thing.items()), key=repr))
+        return tuple(sorted(((_to_value(key), _to_value(inner)) for key, inner in thing.items()), key=repr))
     if isinstance(thing, AbstractSet):
-        return tuple(sorted(map(_value, thing), key=repr))
+        return tuple(sorted(map(_to_value, thing), key=repr))
     if isinstance(thing, list | tuple):
-        return tuple(map(_value, thing))
+        return tuple(map(_to_value, thing))
     if isinstance(thing, Enum):
-        return _value(thing.value)
+        return _to_value(thing.value)
     if isinstance(thing, Decimal) and thing.is_finite():
         exact = Fraction(thing)
         return int(exact) if exact.denominator == 1 else exact
     if isinstance(thing, Decimal | date | clock | PurePath | UUID):
         return str(thing)
     if is_dataclass(thing) and not isinstance(thing, type):
-        return tuple(_value(getattr(thing, one.name)) for one in fields(thing))
-    if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # it need not be installed
-        return _value(thing.tolist())
+        return tuple(_to_value(getattr(thing, one.name)) for one in fields(thing))
+    if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # avoids importing numpy, which is optional
+        return _to_value(thing.tolist())
     if isinstance(thing, bytearray):
         return bytes(thing)
     if thing is None or isinstance(thing, bool | int | float | Fraction | str | bytes | Struct):

@@ -1,7 +1,7 @@
-"""The first moment at which a history was wrong: what people look for in their own logs.
+"""Find the earliest point at which a history became non-linearizable, so that users can look it up in their own logs.
 
-A monitor says that operations exclude each other, and there may be others that did so before.  A search needs none of this: it gets as far
-as it can, and what stops it is the first return that nothing can explain.
+A specialized checker reports some conflict, but not necessarily the first.  The general search needs no such step, because it stops at the
+first return that it cannot explain.
 """
 
 from __future__ import annotations
@@ -19,28 +19,28 @@ from .limits import Limits
 
 __all__ = ["at_first"]
 
-LOOKS = 600_000
-"""How many operations are looked at again, at most: half a second.  So of a very long history a later moment may be told."""
+MAX_RECHECKED = 600_000
+"""The most operations to recheck, about half a second of work.  A very long history may therefore report a later violation."""
 
 
 def at_first(verdict: Verdict, prop: Linearizable, operations: Sequence[Operation], limits: Limits) -> Verdict:
-    """The verdict on a history that is wrong, as it was when it first was."""
+    """Return the verdict for the shortest invalid prefix of an invalid history, or `verdict` if none is found in time."""
 
     def judge(beginning: Sequence[Operation]) -> Conflict | None:
-        """What excludes each other in the first part that is wrong; None if one before it has no monitor."""
+        """Return the conflict in the first invalid partition, or None if no specialized checker can decide an earlier partition."""
         found: Conflict | None = NONE
         for members in parts_of(prop.specification, beginning).values():
             found = conflict(prop.specification, members)
             if found is None or found.operations:
                 break
-        # With an order that comes so far, it is told as it was when it was first wrong already.
+        # A conflict that carries a partial linearization already describes the first violation.
         return None if found is None or found.deepest is not None else found
 
     try:
-        end = first_wrong(operations, judge, LOOKS, max(verdict.evidence.events, default=None) if verdict.evidence else None)
+        end = first_wrong(operations, judge, MAX_RECHECKED, max(verdict.evidence.events, default=None) if verdict.evidence else None)
         if end is None:
             return verdict
-        # What failed later might still have happened then, and to say so would lead astray.
+        # Drop operations that failed later.  The prefix would show them as pending, which would mislead the reader.
         failed = {one.id for one in operations if one.outcome is FAIL and returned(one) > end}
         known = [one for one in until(operations, end, inclusive=True) if one.id not in failed]
         earlier = prop.judge(known, limits.expired, fast=True, whole=operations)

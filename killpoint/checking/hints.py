@@ -1,7 +1,7 @@
-"""What people who record a history for the first time get wrong, and what to say of it.
+"""Add hints to a verdict about common mistakes in recording a history.
 
-The verdict is right for what was recorded.  But a register may have held something before anybody wrote, a timeout may have been
-written down as a failure, and what locks take for the client may be the name of a lock.
+A hint never changes the status.  Typical mistakes are an undeclared initial value, a timeout recorded as `fail`, and a lock's name in the
+place of the client's.
 """
 
 from __future__ import annotations
@@ -34,18 +34,18 @@ __all__ = ["advised", "begun", "but", "doubted", "mistyped", "overlooked", "unan
 WRITES = frozenset({"append", "cas", "put", "write"})
 
 FROM_NOWHERE = (f"{NEVER_WRITTEN} {{}}", NEVER_PUT, NEVER_ADDED)
-"""What monitors say of a value that cannot have been there."""
+"""The phrases that specialized checkers use for a value that no operation wrote."""
 
 OPTION = "with the option {} it is right: then that is what was there at the beginning"
 
 LONGEST_NUMBER = 30
 
-LOOKING, EACH = 50_000, 10
-"""Steps that a search may take to find out whether an advice would help, and how many more for each operation."""
+BASE_STEPS, STEPS_PER_OPERATION = 50_000, 10
+"""The step budget of a search that tests a hint: a fixed part, and a part per operation."""
 
 
 def advised(verdict: Verdict, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
-    """The verdict on a history that is wrong, and under which mistake of who recorded it that would be no wonder."""
+    """Add a hint to an invalid verdict if it reports an unwritten value that a recording mistake would explain."""
     evidence = verdict.evidence
     if evidence is None or not evidence.operations:
         return verdict
@@ -56,9 +56,9 @@ def advised(verdict: Verdict, specification: Specification, operations: Sequence
         found, each = specification.inner(found), specification.each
     elif isinstance(specification, KeyValue):
         keys = (found.argument,)
-    unheard = next(_unheard(found, evidence.lines), None)
+    unheard = next(_unwritten_values(found, evidence.lines), None)
     if unheard is None:
-        return verdict  # it is another value that nobody wrote by then
+        return verdict  # the unwritten value belongs to another operation
     value, reason = unheard
     functions = getattr(each, "puts", WRITES if isinstance(each, Register | CasRegister | KeyValue) else ("add",))
     writer = _writer((*keys, value), [one for one in operations if one.function in functions])
@@ -68,7 +68,7 @@ def advised(verdict: Verdict, specification: Specification, operations: Sequence
             return verdict
         advice = f"{_called(writer)} ended `fail`, so it surely did not happen; what timed out ends `info`"
     else:
-        advice = _began(value, each, specification, operations, limits)
+        advice = _initial_value_hint(value, each, specification, operations, limits)
         if writer is not None:
             advice = advice or f"{_called(writer)} began only later"
             told = tuple(line for line in told if line != reason)
@@ -78,7 +78,7 @@ def advised(verdict: Verdict, specification: Specification, operations: Sequence
 
 
 def begun(verdict: Verdict, prop: Isolation, operations: Sequence[Operation]) -> Verdict:
-    """The verdict on transactions on registers, with a word on what all registers may have held before anybody wrote."""
+    """Suggest the `initial` option for an invalid `rw-register` history whose reads return a single unwritten value."""
     if verdict.status is not Status.INVALID or prop.workload != "rw-register" or prop.initial_value is not None:
         return verdict
     written = {part[1:] for one in operations for part in _parts(one.argument) if part[0] == "w"}
@@ -94,14 +94,14 @@ def begun(verdict: Verdict, prop: Isolation, operations: Sequence[Operation]) ->
 
 
 def _parts(transaction: Value) -> list[tuple[Value, ...]]:
-    """The micro-operations of three parts."""
+    """Return the transaction's micro-operations of the form (function, key, value)."""
     given = transaction if isinstance(transaction, tuple) else ()
     return [part for part in given if isinstance(part, tuple) and len(part) == 3]
 
 
-def _unheard(found: Operation, lines: Sequence[str]) -> Iterator[tuple[Value, str]]:
-    """What this operation found, or took to be there, and one of the lines says that nobody wrote; and that line."""
-    several = (found.argument, found.result)  # a compare-and-set replaces the first of a pair, and a read of a set shows all elements
+def _unwritten_values(found: Operation, lines: Sequence[str]) -> Iterator[tuple[Value, str]]:
+    """Yield each value of this operation that the evidence `lines` report as never written, with that line."""
+    several = (found.argument, found.result)  # also look inside: a cas has a pair, and a set read has many elements
     for value in (*several, *chain.from_iterable(some for some in several if isinstance(some, tuple | frozenset))):
         for reason in FROM_NOWHERE:
             if (line := f"({reason.format(render(value))})") in lines:
@@ -109,9 +109,9 @@ def _unheard(found: Operation, lines: Sequence[str]) -> Iterator[tuple[Value, st
 
 
 def doubted(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
-    """The verdict on an owned lock, with a word on processes that claim to be one client, to which a lock may be given twice.
+    """Add a hint to the verdict on an owned lock if two processes use the same client name.
 
-    They may be its threads.  But it may as well be the lock that they name, and then there is another verdict.
+    They may be threads of one client.  But the name may also be the lock's, which would change the verdict.
     """
     clients = clients_of(operations)
     last = {clients.get(one.process, one.process): one for one in operations}
@@ -119,7 +119,7 @@ def doubted(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
     for one in operations:
         name, process = one.argument, clients.get(one.process, one.process)
         first = claimed.setdefault(name, process) if isinstance(name, str | int) else process
-        # Whose process is spent goes on as another, which Jepsen gives a number that does not tell.
+        # Jepsen gives a client a new process number after an unknown outcome, so such a pair is not suspicious.
         if first != process and not last[first].pending:
             who = f"{last[first].who} and {last[process].who} both call as the client {render(name)}"
             return but(verdict, f"{who}; if that is the name of a lock, it belongs in the field `key`")
@@ -127,7 +127,7 @@ def doubted(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
 
 
 def overlooked(verdict: Verdict, specification: Specification, operations: Sequence[Operation]) -> Verdict:
-    """The verdict with a word on what operations say and the specification does not look at, or does not know."""
+    """Add a hint about data that a multi-register, mutex or counter specification ignores or has to assume."""
     if isinstance(specification, MultiRegister) and verdict.status is Status.VALID and specification.initial_value is UNKNOWN:
         known = dict(specification.initial_values)
         found = (pair for _one, *pair in unwritten(specification, operations) if pair[1] is not None and pair[0] not in known)
@@ -146,14 +146,14 @@ def overlooked(verdict: Verdict, specification: Specification, operations: Seque
 
 
 def mistyped(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
-    """The verdict on a history that is wrong, with a word on a number that came back as a text, or a text as a number."""
+    """Add a hint to an invalid verdict if a value was written as a number or boolean and read as a string, or the reverse."""
     if verdict.status is not Status.INVALID or verdict.evidence is None:
         return verdict
     told = {*verdict.evidence.operations}
     found = _atoms(one.result for one in operations if one.id in told)
     given: dict[Value, None] = {}
     for value in found:
-        others = _others(value)
+        others = _other_spellings(value)
         given = given or (_atoms(one.argument for one in operations) if others else {})
         if value not in given and (other := next((one for one in others if one in given), None)) is not None:
             text, plain = (value, other) if isinstance(value, str) else (other, value)
@@ -162,8 +162,8 @@ def mistyped(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
     return verdict
 
 
-def _others(value: Value) -> tuple[Value, ...]:
-    """What a number is as a text, or a text as a number; likewise true and false."""
+def _other_spellings(value: Value) -> tuple[Value, ...]:
+    """Return the string forms of a number or boolean, or the number or boolean that a string spells."""
     if isinstance(value, bool):
         return str(value), str(value).lower()
     if isinstance(value, int | float):
@@ -179,7 +179,7 @@ def _others(value: Value) -> tuple[Value, ...]:
 
 
 def _atoms(values: Iterable[Value]) -> dict[Value, None]:
-    """The numbers, texts and so on in these values, however deep."""
+    """Return all scalars in these nested tuples, as an ordered set."""
     found: dict[Value, None] = {}
     level = dict.fromkeys(values)
     while level:
@@ -189,7 +189,7 @@ def _atoms(values: Iterable[Value]) -> dict[Value, None]:
 
 
 def unanswered(verdict: Verdict, operations: Iterable[Operation]) -> Verdict:
-    """The verdict on what a `Recorder` saw, with a word on functions that never returned anything, though called for that."""
+    """Add a hint to an invalid verdict if a query function always returned None, because `Attempt.result` was probably never set."""
     if verdict.status is not Status.INVALID:
         return verdict
     answers: dict[str, bool] = {}
@@ -201,14 +201,14 @@ def unanswered(verdict: Verdict, operations: Iterable[Operation]) -> Verdict:
 
 
 def unread(verdict: Verdict, operations: Sequence[Operation], *, keyed: bool = False) -> Verdict:
-    """The verdict on a counter, with a word on changes that returned what it stood at; `keyed` if arguments are (key, amount)."""
+    """Note in a counter's verdict that the results of increments are not checked.  `keyed` means that arguments are (key, amount)."""
     changes = (one for one in operations if one.function in SIGNS and one.ok and one.result != one.argument)
     telling = next((one for one in changes if type(one.result[-1] if keyed and isinstance(one.result, tuple) else one.result) is int), None)
     return verdict if telling is None else but(verdict, f"only reads are looked at, and not what {telling.function} returned")
 
 
 def but(verdict: Verdict, advice: str) -> Verdict:
-    """The verdict with something that people should know of it."""
+    """Return the verdict with `advice` appended to its evidence, or to its reason if it has no evidence."""
     if verdict.evidence is None:
         return msgspec.structs.replace(verdict, reason=f"{verdict.reason}. But {advice}")
     lines = (*verdict.evidence.lines, f"({advice})")
@@ -226,7 +226,7 @@ def _writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operat
         given = one.argument if len(value) > 1 else (one.argument,)
         if one.function == "cas" and isinstance(given, tuple) and given and isinstance(given[-1], tuple) and given[-1]:
             if given[-1][0] == given[-1][-1] or (one.outcome is Outcome.FAIL and one.error is None):
-                continue  # it puts there what was there, or was refused
+                continue  # this cas changes nothing, or its comparison failed
             given = (*given[:-1], given[-1][-1])
         if given == value:
             if one.outcome is not Outcome.FAIL:
@@ -235,14 +235,14 @@ def _writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operat
     return found
 
 
-def _began(
+def _initial_value_hint(
     value: Value, each: Specification, specification: Specification, operations: Sequence[Operation], limits: Limits
 ) -> str:
-    """With this in a register at the beginning, all is right; nothing if it is not, or if that would take long to find out."""
+    """Return a hint if `value` as the initial value makes the history valid.  Return "" otherwise, or if the search runs out of budget."""
     if not (type(each) is Register or type(each) is CasRegister) or each.initial_value is not None or type(value) not in (int, str):
         return ""
     other = replace(each, initial_value=value)
-    prop = Linearizable(other if each is specification else Independent(other), budget=LOOKING + EACH * len(operations))
+    prop = Linearizable(other if each is specification else Independent(other), budget=BASE_STEPS + STEPS_PER_OPERATION * len(operations))
     try:
         right = prop.judge(operations, limits.expired, fast=True).status is Status.VALID
     except Interrupted as stop:

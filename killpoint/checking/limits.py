@@ -1,18 +1,16 @@
-"""Limits of a check that really end it: seconds, and memory, also in the middle of a step of somebody's own specification.
+"""Enforce time and memory limits on a check, even inside a single step of a user's specification.
 
-A search looks at the clock between its turns, which helps nothing where a single step takes an hour.  So in the main thread of
-a Unix process an interval timer ticks; when a limit is passed its signal raises `Interrupted` wherever Python is.  That is no
-`Exception`, and where a bare `except:` swallows it nevertheless, it comes again.  So it does, at the next tick, where the interpreter
-itself swallows it (in `__del__`, and in callbacks of weak references and of garbage collection), and says nothing of it on standard
-error.  It does not come again once it was `heard`.  Elsewhere (in other threads, on Windows) the limits are looked at between the turns
-only.
+A search reads the clock between steps, which does not help if one step takes an hour.  In the main thread of a Unix process, an interval
+timer therefore raises `Interrupted` from a signal handler once a limit is exceeded.  `Interrupted` is not an `Exception`.  If a bare
+`except:` swallows it, it is raised again a second later.  If the interpreter swallows it (in `__del__` or in a weakref or GC callback), it
+is raised again at the next tick and nothing is printed.  A handler sets `heard` to stop the repeats.  In other threads and on Windows,
+limits are only checked between steps.
 
-**What this cannot end** is a call into C that neither returns nor looks for signals, as most do that take long (sleeping, reading,
-regular expressions).  The command line therefore asks specifications of somebody's own in a child process (`killpoint/cli/child.py`), which
-it ends `GRACE` seconds after the limit.
+A C call that never checks for signals cannot be interrupted.  The command line therefore runs user specifications in a child process
+(`killpoint/cli/child.py`), which it kills `GRACE` seconds after the limit.
 
-Memory is what the process has resident, as the operating system counts it.  Unless told, a check may take half of what is
-available when it begins, so that it ends before the machine swaps.
+Memory means resident memory.  By default the command line allows half of what is available at the start, so that a check ends before the
+machine swaps.
 """
 
 from __future__ import annotations
@@ -36,25 +34,27 @@ except ImportError:  # pragma: no cover  # Windows
 __all__ = ["GRACE", "Limits", "available_megabytes", "resident_megabytes"]
 
 TICK = 0.05
-"""Seconds between two looks at clock and memory."""
+"""Seconds between two checks of the clock and memory."""
 
 SOON = 1e-4
-"""Seconds to an alarm that is overdue: none at all would mean never."""
+"""The delay in seconds for an overdue alarm.  Zero would disable the timer."""
 
 AGAIN = 1.0
-"""Seconds after which whoever went on in spite of it is interrupted again."""
+"""Seconds before `Interrupted` is raised again if the code swallowed it."""
 
 GRACE = 5.0
-"""Seconds that may pass after the limit before a child process is killed."""
+"""Seconds after the time limit at which a child process is killed."""
 
 MEGABYTE = 1 << 20
 
 
 class Limits:
-    """While entered, no more than so many seconds pass and no more than so many megabytes are resident, or `Interrupted` is raised.
+    """A context manager that raises `Interrupted` when a time or memory limit is exceeded.  Nested limits all apply.
 
-    None is no limit.  `expired` is for those who ask between turns; it raises too.  Limits may be nested: all of them hold.  `grace` is how
-    many more seconds a limit waits for those within it.
+    Args:
+        seconds: The wall-clock limit, or None.
+        megabytes: The limit on resident memory, or None.
+        grace: Extra seconds, which let nested limits expire first.
     """
 
     def __init__(self, seconds: float | None = None, megabytes: float | None = None, *, grace: float = 0.0) -> None:
@@ -72,12 +72,12 @@ class Limits:
         self._entered = 0.0
 
     def expired(self) -> bool:
-        """False, as long as the limits hold.
+        """Check the limits now, and return False if they hold.  Searches call this between steps.
 
         Raises:
-            Interrupted: they do not; says which.
+            Interrupted: A limit is exceeded.
         """
-        why = self._why()
+        why = self._exceeded_reason()
         if why:
             self._raised = Interrupted(why)
             raise self._raised
@@ -89,7 +89,7 @@ class Limits:
         self._watching = True
         self._signals = hasattr(signal, "setitimer") and threading.current_thread() is threading.main_thread()
         if self._signals:
-            self._report, sys.unraisablehook = sys.unraisablehook, self._swallowed
+            self._report, sys.unraisablehook = sys.unraisablehook, self._on_unraisable
             self._before = signal.signal(signal.SIGALRM, self._tick)
             self._outer = signal.setitimer(signal.ITIMER_REAL, TICK, TICK)
             self._entered = time.monotonic()
@@ -99,11 +99,11 @@ class Limits:
         self._watching = False  # from here on a tick does nothing
         if self._signals:
             signal.setitimer(signal.ITIMER_REAL, 0.0)
-            wider = getattr(self._before, "__self__", None)
-            if isinstance(wider, Limits) and self._raised is not None and self._raised.heard:
-                wider._next = time.monotonic() + AGAIN  # whoever heard of this one is about to end
-            signal.signal(signal.SIGALRM, self._before)  # type: ignore[arg-type]  # what signal.signal gave us
-            left, every = self._outer  # of whoever limits more than this
+            enclosing = getattr(self._before, "__self__", None)
+            if isinstance(enclosing, Limits) and self._raised is not None and self._raised.heard:
+                enclosing._next = time.monotonic() + AGAIN  # give the code that handled this limit time to finish
+            signal.signal(signal.SIGALRM, self._before)  # type: ignore[arg-type]  # the handler that signal.signal returned
+            left, every = self._outer  # the timer that was running on entry
             signal.setitimer(signal.ITIMER_REAL, max(left - (time.monotonic() - self._entered), SOON) if left else 0.0, every)
             sys.unraisablehook = self._report
 
@@ -112,7 +112,7 @@ class Limits:
             return
         if watching.listener is not None:
             watching.listener.goes_on()
-        now, why = time.monotonic(), self._why()
+        now, why = time.monotonic(), self._exceeded_reason()
         if why and self._raised is not None and self._raised.heard:
             return
         if why and now >= self._next:
@@ -123,43 +123,43 @@ class Limits:
             self._alarm(now, number, frame)
         elif callable(self._before):
             try:
-                self._before(number, frame)  # wider limits hold as well
+                self._before(number, frame)  # enclosing limits apply too
             except Interrupted as stop:
                 self._raised = stop
                 raise
 
     def _alarm(self, now: float, number: int, frame: FrameType | None) -> None:
-        """Somebody else's alarm, whose timer this one took the place of: it goes off when it would have."""
+        """Call the SIGALRM handler that this object displaced, if its timer would have fired by now."""
         left, every = self._outer
         if left and now - self._entered >= left:
             self._outer, self._entered = (every, every), now
             if callable(self._before):
                 self._before(number, frame)
 
-    def _swallowed(self, raised: sys.UnraisableHookArgs) -> None:
-        wider = isinstance(getattr(self._report, "__self__", None), Limits)
+    def _on_unraisable(self, raised: sys.UnraisableHookArgs) -> None:
+        enclosing = isinstance(getattr(self._report, "__self__", None), Limits)
         if isinstance(raised.exc_value, Interrupted):
             self._next = float("-inf")
-        if wider or not isinstance(raised.exc_value, Interrupted):
+        if enclosing or not isinstance(raised.exc_value, Interrupted):
             self._report(raised)
 
-    def _why(self) -> str:
+    def _exceeded_reason(self) -> str:
         if time.monotonic() > self._ends:
-            return self._too_late()
+            return self._timeout_reason()
         if self.megabytes is not None and resident_megabytes() > self.megabytes:
             return f"not decided within {self.megabytes:,.0f} MB of memory, which depends on the machine"
         return ""
 
-    def _too_late(self) -> str:
+    def _timeout_reason(self) -> str:
         return f"not decided within {self.seconds:g} s, before the deadline, which depends on the machine"
 
 
 def resident_megabytes() -> float:
-    """What this process has in memory; where the system does not tell, the most that it ever had."""
+    """Return this process's resident memory, or its peak where there is no /proc.  Return 0 on Windows."""
     if resource is None:  # pragma: no cover  # Windows
         return 0.0
     try:
-        with open("/proc/self/statm", "rb") as file:  # noqa: PTH123  # twenty times a second
+        with open("/proc/self/statm", "rb") as file:  # noqa: PTH123  # faster than Path, and this runs on every tick
             return int(file.read().split()[1]) * resource.getpagesize() / MEGABYTE
     except (OSError, ValueError, IndexError):
         most = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
@@ -167,7 +167,7 @@ def resident_megabytes() -> float:
 
 
 def available_megabytes() -> float | None:
-    """What the machine, or the container, can still give without swapping; None if it does not say."""
+    """Return the memory that the machine or container can provide without swapping, or None if it is unknown."""
     found = []
     try:
         told = Path("/proc/meminfo").read_text(encoding="ascii").splitlines()

@@ -1,4 +1,4 @@
-"""Operations as others write them down, and as what they mean."""
+"""Convert the various ways of recording operations into the forms that the models expect."""
 
 from __future__ import annotations
 
@@ -26,44 +26,45 @@ Fields: TypeAlias = "dict[str, tuple[frozenset[str], ...]]"
 
 STORE: Fields = {**dict.fromkeys(("append", "put", "send"), (KEY, VALUE)), **dict.fromkeys(("delete", "get"), (KEY,)), "cas": (OLD, NEW)}
 REGISTERS: Fields = {"write": (KEY, VALUE), "read": (KEY,), "cas": (KEY, OLD, NEW)}
-"""What the fields of an argument may be called, in the order in which a store, or one of many registers, takes them."""
+"""The accepted names of each argument's fields, in positional order.  `STORE` is for key-value stores and `REGISTERS` for keyed registers.
+"""
 
 
 SYNONYMS = {"lock": "acquire", "unlock": "release"}
-"""Functions that are called otherwise in some histories, such as Maelstrom's."""
+"""Alternative function names, such as Maelstrom's, mapped to the standard ones."""
 
 SETTING = {"set": "put"}
-"""The same for stores."""
+"""Alternative function names for key-value stores."""
 
 
 def translated(operations: Sequence[Operation], synonyms: Mapping[str, str] = SYNONYMS) -> Sequence[Operation]:
-    """The operations, with locks that are locked and unlocked as those that are acquired and released."""
+    """Rename functions according to `synonyms`.  By default `lock` and `unlock` become `acquire` and `release`."""
     if not any(one.function in synonyms for one in operations):
         return operations
     return [replace(one, function=synonyms.get(one.function, one.function)) for one in operations]
 
 
 def in_small_letters(operations: Sequence[Operation], known: Collection[str]) -> Sequence[Operation]:
-    """The operations, with functions that a model has in small letters, `Put` or `GET`, as those.
+    """Lowercase function names such as `Put` or `GET` whose lowercase form is known.
 
-    Readers do not know them, so a store's key may still stand where others have theirs.
+    The readers do not recognize such names as store functions, so this also extracts their keys.
     """
     heard = {*known, *SYNONYMS, *SETTING}
     called = dict.fromkeys(one.function for one in operations)
     names = {name: name.lower() for name in called if name not in heard and name.lower() in heard}
-    return [_small(one, names[one.function]) if one.function in names else one for one in operations] if names else operations
+    return [_rename_function(one, names[one.function]) if one.function in names else one for one in operations] if names else operations
 
 
-def _small(one: Operation, name: str) -> Operation:
+def _rename_function(one: Operation, name: str) -> Operation:
     argument = argument_of(name, None, one.argument)
     result = result_of(name, None, one.result, argument) if one.ok else one.result
     return replace(one, function=name, argument=argument, result=result)
 
 
 def drained(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations of a queue, with dequeues that take several elements at once as what they are: drains.
+    """Turn dequeues that return several elements into drains.
 
-    Where somebody enqueues a tuple, it may be one element that came out.
+    Nothing changes if a tuple is ever enqueued, because a returned tuple could then be a single element.
     """
     if any(one.function == "enqueue" and isinstance(one.argument, tuple) for one in operations):
         return operations
@@ -75,9 +76,9 @@ def drained(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def grown(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations, with transactions of which only the end says all that they did, as if that had been known when they began.
+    """Give each interactive transaction its full list of micro-operations as its argument.
 
-    Clients may decide what to do next by what they have read.
+    A client may choose later steps from what it has read, so only the completion lists them all.
     """
     if not any(_grew(one) for one in operations):
         return operations
@@ -85,7 +86,7 @@ def grown(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def _grew(one: Operation) -> bool:
-    """True if a transaction ended with all that it began with, in this order, and more."""
+    """Return True if the result contains the invoked micro-operations, in order, and additional ones."""
     asked, told = one.argument, one.result
     if not isinstance(asked, tuple) or not isinstance(told, tuple) or len(told) <= len(asked):
         return False
@@ -94,14 +95,15 @@ def _grew(one: Operation) -> bool:
 
 
 def _is_part(asked: Value, told: Value) -> bool:
-    """True if this micro-operation is what became of that."""
+    """Return True if micro-operation `told` equals `asked`, or is `asked` with its value filled in."""
     return isinstance(asked, tuple) and isinstance(told, tuple) and asked[:2] == told[:2] and (told == asked or asked[2:] in ((), (None,)))
 
 
 def named(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations, with arguments whose parts have names, `put {"key": "x", "value": 1}`, as what they are: `put ("x", 1)`.
+    """Convert named arguments to positional ones: `put {"key": "x", "value": 1}` becomes `put ("x", 1)`.
 
-    Readers make pairs of name and part of them.  A register may hold such a thing, so there all operations have to name their key.
+    The readers represent a map as (name, value) pairs.  A register's value could itself be such a map, so register operations are given
+    keys only if all of them name one.
     """
     nested = (one.argument for one in operations if type(one.argument) is tuple and tuple in map(type, one.argument))
     if not any(_has_names(given) or _has_names(given[-1]) for given in nested):
@@ -112,7 +114,7 @@ def named(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def _has_names(value: Value) -> bool:
-    """True if a value begins with a name and a part."""
+    """Return True if the value starts with a (name, value) pair whose name is a known field name."""
     return type(value) is tuple and value[:1] != () and type(value[0]) is tuple and value[0][:1] != () and value[0][0] in NAMES
 
 
@@ -123,7 +125,7 @@ def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
         return one
     parts = _parts(given, names)
     if not parts:
-        # A compare-and-set may name its key first, and then its parts.
+        # A compare-and-set may have the form (key, named fields).
         inner = _parts(given[1], names) if one.function == "cas" and len(given) == 2 else ()
         return replace(one, argument=(given[0], inner)) if inner else one
     if registers:
@@ -136,7 +138,7 @@ def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
 
 
 def _parts(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
-    """The parts of an argument in their order, if they are named; none if they are not."""
+    """Return the values of named fields in the order of `names`, or () if the fields do not match the names."""
     if not isinstance(fields, tuple) or len(fields) != len(names):
         return ()
     if not all(isinstance(field, tuple) and len(field) == 2 for field in fields):
@@ -146,10 +148,7 @@ def _parts(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
 
 
 def unlabelled(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations, with transactions that go by what they do, `read` or `write`, as those that they are.  So do some of Jepsen's.
-
-    A key may stand before them.
-    """
+    """Rename transactions that are labelled `read` or `write`, as in some Jepsen tests, to `txn`.  They may have a key."""
     labelled = {one.id for one in operations if one.function in ("read", "write") and _is_transaction(one.argument)}
     if not labelled:
         inner = ((one.id, one.argument[1]) for one in operations if one.function in ("read", "write") and _is_pair(one.argument))
@@ -164,7 +163,7 @@ def _is_transaction(argument: Value) -> bool:
 
 
 def paired(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations, with compare-and-sets of (key, expected, new) as what they are of each key, (key, (expected, new))."""
+    """Convert compare-and-set values from (key, expected, new) to (key, (expected, new))."""
     if not any(one.function == "cas" and _is_triple(one.argument) for one in operations):
         return operations
     return [
@@ -176,9 +175,10 @@ def paired(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def asked_by_key(operations: Sequence[Operation], initial: Value) -> Sequence[Operation]:
-    """The operations of many registers, with reads that name the key alone, `read("x") -> 3`, as those of (key, nil) and (key, 3).
+    """Convert reads of the form `read("x") -> 3` to `read(("x", None)) -> ("x", 3)`.
 
-    What such reads name may as well be the replica that is asked; so they must name keys that were written, or find the `initial` value.
+    The argument could also name a replica.  The reads are therefore converted only if each one names a written key or returns None or the
+    `initial` value.
     """
     keys: set[Value] = set()
     written: set[Value] = set()
@@ -193,22 +193,22 @@ def asked_by_key(operations: Sequence[Operation], initial: Value) -> Sequence[Op
         elif one.function == "write" or isinstance(one.argument[1], tuple):
             keys.add(one.argument[0])
             written.add(one.argument)
-    if any(one.result in written for one in reads):  # one register, of pairs
+    if any(one.result in written for one in reads):  # a single register that holds pairs
         return operations
     named = [one.argument in keys for one in reads]
     if not any(named) or not all(known or one.result in (None, initial) for known, one in zip(named, reads, strict=True)):
         return operations
-    return [_asked(one) if one.function == "read" else one for one in operations]
+    return [_add_key(one) if one.function == "read" else one for one in operations]
 
 
-def _asked(read: Operation) -> Operation:
+def _add_key(read: Operation) -> Operation:
     return replace(read, argument=(read.argument, None), result=(read.argument, read.result) if read.ok else None)
 
 
 def unversioned(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations of registers that answer with a version, whose calls name none in its place: `write (nil, 3) -> (1, 3)` is `write 3`.
+    """Remove the empty version from the arguments of versioned registers: `write (nil, 3) -> (1, 3)` becomes `write 3`.
 
-    So Jepsen's test of etcd has them, each behind its key.
+    Jepsen's etcd test records operations this way, each paired with its key.
     """
     if not operations or not all(_is_pair(one.argument) for one in operations):
         return operations
@@ -222,7 +222,7 @@ def unversioned(operations: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def keyless(operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations of a store, with its one key, nil, where nobody names any."""
+    """Give all writes the key None if no operation of a key-value store names a key."""
     written = ("append", "put")
     if any(isinstance(one.argument, tuple) if one.function in written else one.argument is not None for one in operations):
         return operations

@@ -1,7 +1,7 @@
-"""The verdict on a recorded history.
+"""Check a recorded history against one or more models.
 
-The deadline is in wall-clock seconds, because that is what somebody who waits for an answer means; a verdict that it cut short is
-`unknown` and says that it depends on the machine, and how far it came.  See `limits` for how it is enforced.
+The timeout is in wall-clock seconds.  A check that times out is `unknown`, and its reason notes that the result depends on the machine.
+`limits` enforces the timeout.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from .vacuity import tested, too_short
 __all__ = ["Examined", "as_meant", "check", "examine"]
 
 IN_MEMORY = "the history"
-"""What complaints call a history that comes from no file."""
+"""The name that error messages use for a history that was not read from a file."""
 
 UNINVOKED = "no invocation is recorded, so each transaction is taken to begin as soon as its process had ended the one before"
 
@@ -56,13 +56,18 @@ OWNED = (OwnedMutex, ReentrantMutex, FencedMutex)
 
 
 class Examined(NamedTuple):
-    """A verdict, and what it was reached on: what was read, and the operations as the first of the models takes them.
+    """A verdict together with the data needed to draw it.  All fields after `history` refer to the first model checked.
 
-    That model is a `specification`, or a `workload` of transactions, or neither: a checker that is no specification.  `weaker` is what a
-    specification was held to instead of linearizability, `level` the level of isolation that transactions were held to, if it was one,
-    and `places` tells where in the file they stand.
-    Where workloads or transactions have keys, each judged by itself, these are `parts`; `operations` are then those of the first, if
-    they are transactions.
+    Attributes:
+        verdict: The combined verdict of all models.
+        history: The history as it was read.
+        operations: The operations, normalized for the model.  For transactions split by key, those of the first key.
+        specification: The sequential specification, if the model is one.
+        workload: The name of the transaction workload, if the model is one.
+        level: The isolation level that transactions were checked against, if any.
+        places: A function that locates operations in the file.
+        parts: One part per key, if a workload or transactions were checked key by key.
+        weaker: The consistency model that was checked instead of linearizability, if any.
     """
 
     verdict: Verdict
@@ -88,26 +93,34 @@ def check(
     ignored: Collection[str] = (),
     told: Told | None = None,
 ) -> Verdict:
-    """Decide whether a history, or the one in a file, is right for a model, in at most about `timeout` seconds (None: no limit).
+    """Check a history against a model, as `killpoint check` does.
 
-    The model is one of those that `killpoint check --list` names, or a specification: `"register"` or `Register()`.
-    It can also be a function of the history graph (`graph_property`).
-    For a sequential specification that means linearizable, or what `consistency` says (one of `CONSISTENCY`).  A history of many
-    objects, whose values are pairs of key and value, is judged key by key; the verdict's name says so.  A `set` whose only question
-    is a read of all elements is a `grow-set`.  Where operations of a lock name no client, their process is it.  A model may be a
-    specification of one's own (see `own_model`).  Transactions (`list-append`, `rw-register`) are held to a level of `isolation`
-    instead, by default `ISOLATION`, and workloads (`CHECKERS`) to what they promise; but for `rw-register` both take time in proportion
-    to their number, so the limit does not count.
+    A sequential specification is checked for linearizability, transactions for an isolation level, and a workload for its own guarantees.
+    If the values are (key, value) pairs, each key is checked separately, and the verdict's name shows this.  A `set` with only `add` and
+    `read` is checked as a `grow-set`.  If lock operations name no client, their process is the client.
 
-    Several models, with commas between, each have a verdict, and the worst status is that of all.  A workload looks at its own
-    functions only, and so does each of several models.  `options` are parameters of models by name: `{"total": 100}`; a text is
-    read as on the command line, where `0` is a number and `"0"`, with the quotes, a text.
-    `gaps`, `ignored` and `told` are as for `read_history`.  This is what `killpoint check` does.
+    Args:
+        history: A history, a `Recorder`, or the path of a history file.
+        model: A name from `killpoint check --list`, a reference such as `file.py:Name`, a specification such as `Register()`, or a
+            `graph_property`.  Separate several names with commas.  Each model then sees only the functions that it knows, and the worst
+            status is returned.
+        timeout: The approximate limit in seconds for each model, or None for no limit.  It does not apply to workloads and `list-append`,
+            which need no search.
+        isolation: The isolation level for transactions.  The default is `strict-serializable`.
+        consistency: A key of `CONSISTENCY` to check instead of linearizability.
+        options: Model parameters, such as `{"total": 100}`.  A string is parsed as on the command line, where `0` is a number and `"0"`
+            with its quotes is a string.
+        gaps: See `read_history`.
+        ignored: See `read_history`.
+        told: See `read_history`.
+
+    Returns:
+        The verdict.  It is `unknown` if the timeout expired or no operation could have revealed a violation.
 
     Raises:
-        UnknownModelError: there is no such model, level, consistency or option, or they do not go together.
-        ReadError: the file cannot be read as a history, or there are no operations that the model knows, or others.
-        TypeError: there is no history, or no model.
+        UnknownModelError: The model, level, consistency or option does not exist, or they cannot be combined.
+        ReadError: The file is not a valid history, or its operations do not fit the model.
+        TypeError: `history` or `model` has the wrong type.
     """
     if isinstance(history, Recorder):
         recorded = history.history()
@@ -120,7 +133,7 @@ def check(
         if options or isolation or consistency:
             raise UnknownModelError(f"the graph property {model.name} takes no options, isolation level or consistency")
         read = history if isinstance(history, History) else read_history(history, told, gaps=gaps, ignored=ignored)
-        return _on_graph(read, model, timeout)
+        return _check_graph(read, model, timeout)
     if not isinstance(model, str):
         if options or isolation:
             raise UnknownModelError(f"{guarded(model).name} takes no options here: give them to it when it is made")
@@ -131,7 +144,7 @@ def check(
     return examine(history, question, timeout, gaps=gaps, ignored=ignored, told=told).verdict
 
 
-def _on_graph(history: History, prop: GraphProperty, timeout: float | None) -> Verdict:
+def _check_graph(history: History, prop: GraphProperty, timeout: float | None) -> Verdict:
     """Return the verdict of a graph property, or `unknown` if it takes longer than `timeout` seconds."""
     if not history.operations:
         raise ReadError("there is no operation in this history, so there is nothing to check", IN_MEMORY)
@@ -152,53 +165,53 @@ def examine(
     ignored: Collection[str] = (),
     told: Told | None = None,
 ) -> Examined:
-    """The same as `check`, with what a picture needs.
+    """Check a history like `check`, and also return the data needed to draw the result.
 
     Raises:
-        ReadError: as there.
+        ReadError: The file is not a valid history, or its operations do not fit the model.
     """
     path = None if isinstance(history, History) else str(history)
     if not isinstance(history, History):
         history = read_history(history, told, gaps=gaps, ignored=ignored)
     if not history.operations:
         raise ReadError("there is no operation in this history, so there is nothing to check", path or IN_MEMORY)
-    _refuse_slips(history, question, path)
+    _reject_typos(history, question, path)
     with settled():
-        examined = [_located(question, name, history, timeout, path) for name in question.names]
+        examined = [_check_with_location(question, name, history, timeout, path) for name in question.names]
     named = zip(question.names, examined, strict=True)
     verdicts = [tested(one.verdict, name, one.specification, history.operations) for name, one in named]
     verdict = mistyped(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)
     return examined[0]._replace(verdict=verdict if history.invoked else but(verdict, UNINVOKED))
 
 
-def _refuse_slips(history: History, question: Question, path: str | None) -> None:
-    """A workload looks at its own functions only, so a slip in a name would hide operations from it."""
-    meant = slips((one.function for one in _in_small_letters(question.names, history.operations)), question.names)
-    if not meant or any(map(is_reference, question.names)):  # one's own may know them
+def _reject_typos(history: History, question: Question, path: str | None) -> None:
+    """Raise `ReadError` for a misspelled function name, which a workload would otherwise skip silently."""
+    meant = slips((one.function for one in _lowercase_functions(question.names, history.operations)), question.names)
+    if not meant or any(map(is_reference, question.names)):  # a user's specification may know these functions
         return
     found = next(one for one in history.operations if one.function in meant)
     what = f"{found.function} is no operation of {' or '.join(question.names)}: did you mean {meant[found.function]}?"
     raise ReadError(what, path or IN_MEMORY, None if path is None else line_of(path, history.places([found.id])[found.id]))
 
 
-def _in_small_letters(names: Sequence[str], operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations, with functions in small letters if one of these models knows them so, and none is somebody's own."""
+def _lowercase_functions(names: Sequence[str], operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Lowercase the function names that these models know in lowercase.  Do nothing if one of the models is the user's."""
     known = {function for name in names for function in functions_known(name) or ()}
     return operations if any(map(is_reference, names)) else in_small_letters(operations, known)
 
 
-def _located(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
-    """The verdict of one of the models; what it does not understand is told with its place in the file."""
+def _check_with_location(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
+    """Check one model, and convert a `SpecificationError` into a `ReadError` with the line of the offending operation."""
     try:
         with Judgement(lambda: f"{len(history.operations):,} operations by {name}"):
-            return _examined(question, name, history, timeout, path)
+            return _check_model(question, name, history, timeout, path)
     except SpecificationError as error:
-        found = error.operation or _misunderstood(question, name, history.operations)
+        found = error.operation or _find_malformed(question, name, history.operations)
         said = str(error)
         if isinstance(error, UnknownFunctionError):
-            # Where some are known it may be a slip as well, and one's own knows what it wants.
+            # Suggest writing a model only if the user has none and this one knows no function at all.  Otherwise it may be a typo.
             some = is_reference(name) or any(one.function in error.functions for one in history.operations)
-            said += f": {_others(history.operations, name, some=some)}"
+            said += f": {_suggest_models(history.operations, name, some=some)}"
         elif found is not None and error.operation is None:
             said += f", as in operation {found.id} of process {found.process}, {found.called()}"
         place = None if found is None else history.places([found.id]).get(found.id)
@@ -206,8 +219,8 @@ def _located(question: Question, name: str, history: History, timeout: float | N
         raise ReadError(said, path or IN_MEMORY, line) from None
 
 
-def _misunderstood(question: Question, name: str, operations: Sequence[Operation]) -> Operation | None:
-    """The first operation that one of our specifications does not understand."""
+def _find_malformed(question: Question, name: str, operations: Sequence[Operation]) -> Operation | None:
+    """Return the first operation that a registered specification rejects as malformed, or None."""
     if name not in question.specifications or is_reference(name):
         return None
     specification, given = as_meant(question.specifications[name], operations)
@@ -219,36 +232,36 @@ def _misunderstood(question: Question, name: str, operations: Sequence[Operation
     return None
 
 
-def _examined(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
-    """The verdict of one of the models."""
-    operations = _written_out(name, history.operations)
+def _check_model(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
+    """Normalize the operations for one model and run the matching kind of check."""
+    operations = _normalize(name, history.operations)
     known = functions_known(name)
     judged = operations if known is None else [one for one in operations if one.function in known]
     if not judged:
-        raise ReadError(f"{_without(known or (), operations)}: {_others(operations, name)}", path or IN_MEMORY)
+        raise ReadError(f"{_describe_missing(known or (), operations)}: {_suggest_models(operations, name)}", path or IN_MEMORY)
     alone = len(question.names) == 1
     if name in question.checkers:
-        examined = _promised(question.checkers[name], name, history, operations, judged, path)
+        examined = _check_workload(question.checkers[name], name, history, operations, judged, path)
         if not alone or len(judged) == len(operations):
             return examined
         others = dict.fromkeys(one.function for one in operations if one.function not in (known or ()))
         return examined._replace(verdict=but(examined.verdict, f"it does not look at {' and '.join(others)}"))
-    # Alone, a model that does not know an operation is probably the wrong one.
+    # A single model gets all operations, because an unknown function suggests that the user chose the wrong model.
     given = operations if alone else judged
     if name not in question.specifications:
-        return _isolated(question, name, history, given, timeout, path)
+        return _check_transactions(question, name, history, given, timeout, path)
     if name in MODELS and known is not None:
         _refuse_unknown(question.specifications[name], known, given)
     returns = getattr(question.specifications[name], "cas_returns", "")
     spoken = given if is_reference(name) else refused(given, returns=returns)
     meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed)
-    return _specified(question.consistency, history, spoken, *meant, timeout, path)
+    return _check_specification(question.consistency, history, spoken, *meant, timeout, path)
 
 
-def _written_out(name: str, operations: Sequence[Operation]) -> Sequence[Operation]:
-    """The operations as this model has them, however others write them."""
+def _normalize(name: str, operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Convert alternative spellings of operations to the form that the named model expects."""
     if functions_known(name) is not None:
-        operations = _in_small_letters((name,), operations)
+        operations = _lowercase_functions((name,), operations)
     if name == "kv":
         operations = translated(operations, SETTING)
     if not is_reference(name):
@@ -262,10 +275,10 @@ def _written_out(name: str, operations: Sequence[Operation]) -> Sequence[Operati
     return refused(operations, {"acquire", "release", "renew", "write"}) if name == "lease" else operations
 
 
-def _promised(
+def _check_workload(
     checker: Workload, name: str, history: History, operations: Sequence[Operation], judged: Sequence[Operation], path: str | None
 ) -> Examined:
-    """The verdict of the checker of a workload."""
+    """Run a workload checker, key by key if the history has keys."""
     split = name in ASKING and (history.keyed or keyed(judged, ASKING[name]))
     if split:
         checker.refuse_unfit(operations)
@@ -275,15 +288,15 @@ def _promised(
     return Examined(_with_lines(verdict, history, path), history, judged, parts=parts)
 
 
-def _isolated(
+def _check_transactions(
     question: Question, name: str, history: History, given: Sequence[Operation], timeout: float | None, path: str | None
 ) -> Examined:
-    """The verdict on transactions."""
+    """Check transactions against an isolation level or a session guarantee."""
     weaker, places = question.consistency, _places(path, history)
     prop = SessionGuarantee(weaker, workload=name, places=places) if weaker else replace(question.transactions[name], places=places)
     level = "" if weaker else question.transactions[name].level
     found = None
-    # Lists take time in proportion to their number; registers may need a search.
+    # Only `rw-register` may need a search, so only it gets the timeout.
     try:
         with Limits(timeout if name == "rw-register" else None):
             if history.keyed or keyed(given, ASKING[name]):
@@ -298,7 +311,7 @@ def _isolated(
     return Examined(verdict, history, given, workload=name, level=level, places=places)
 
 
-def _specified(
+def _check_specification(
     weaker: str | None,
     history: History,
     spoken: Sequence[Operation],
@@ -307,9 +320,9 @@ def _specified(
     timeout: float | None,
     path: str | None,
 ) -> Examined:
-    """The verdict on what has a sequential specification; `spoken` are the operations without what goes without saying."""
+    """Check the `given` operations against a sequential specification.  `spoken` are the same operations before `as_meant`."""
     if weaker:
-        verdict = _with_lines(_weaker(weaker, specification, given, timeout), history, path)
+        verdict = _with_lines(_check_weaker(weaker, specification, given, timeout), history, path)
         return Examined(verdict, history, given, specification, weaker=weaker)
     with Limits(timeout) as limits:
         linearizable = Linearizable(specification, budget=None, places=_places(path, history))
@@ -320,23 +333,23 @@ def _specified(
             if isinstance(specification, OWNED):
                 verdict = doubted(verdict, spoken)
             verdict = overlooked(verdict, specification, given)
-        except Interrupted as stop:  # what is known already stands
+        except Interrupted as stop:  # keep the verdict reached so far
             stop.heard = True
     return Examined(verdict, history, given, specification)
 
 
 def _refuse_unknown(specification: Specification, known: Collection[str], operations: Sequence[Operation]) -> None:
-    """A function that there is not is told as such, before anybody asks which object it is about."""
-    stranger = next((one for one in operations if one.function not in known), None)
-    if stranger is not None:
+    """Raise `UnknownFunctionError` for an unknown function now, before splitting by key can fail with a less helpful error."""
+    unknown = next((one for one in operations if one.function not in known), None)
+    if unknown is not None:
         try:
-            specification.step(specification.initial, unknown_of(stranger))
+            specification.step(specification.initial, unknown_of(unknown))
         except UnknownFunctionError as error:
-            raise error.about(stranger) from None
+            raise error.about(unknown) from None
 
 
 def _with_lines(verdict: Verdict, history: History, path: str | None) -> Verdict:
-    """The verdict with the lines of the file at which its operations stand, if it does not say where they are."""
+    """Add the file's line numbers of the evidence operations to the verdict, unless it already mentions lines."""
     evidence = verdict.evidence
     if path is None or evidence is None or any("line " in line for line in evidence.lines):
         return verdict
@@ -353,7 +366,7 @@ def _with_lines(verdict: Verdict, history: History, path: str | None) -> Verdict
 
 
 def _places(path: str | None, history: History) -> Places:
-    """Where operations of this history stand in its file: at which line, if each has its own.  Looked up when it is asked."""
+    """Return a function that lazily locates operations by their line in the file, or else by event index."""
     if path is None:
         return in_history
 
@@ -366,13 +379,13 @@ def _places(path: str | None, history: History) -> Places:
     return places
 
 
-def _without(known: Iterable[str], operations: Iterable[Operation]) -> str:
+def _describe_missing(known: Iterable[str], operations: Iterable[Operation]) -> str:
     there = dict.fromkeys(operation.function for operation in operations)
     return f"there is no operation {' or '.join(known)} here, only {', '.join([*there][:8])}"
 
 
-def _others(operations: Iterable[Operation], asked: str, *, some: bool = False) -> str:
-    """Which other models these operations may be of; `some` of them are known to the one that was asked."""
+def _suggest_models(operations: Iterable[Operation], asked: str, *, some: bool = False) -> str:
+    """Suggest other models for these operations.  With `some`, do not suggest writing a model if none fits."""
     functions = [*dict.fromkeys(operation.function for operation in operations)]
     fit = [name for name in fitting(functions) if name != asked]
     if not fit and not some:
@@ -381,17 +394,17 @@ def _others(operations: Iterable[Operation], asked: str, *, some: bool = False) 
     return f"is it a history of another model{others} than {asked}?"
 
 
-def _weaker(consistency: str, specification: Specification, operations: Sequence[Operation], timeout: float | None) -> Verdict:
-    """The verdict of one of the weaker models; unknown if there was no time for it."""
+def _check_weaker(consistency: str, specification: Specification, operations: Sequence[Operation], timeout: float | None) -> Verdict:
+    """Check a consistency model weaker than linearizability.  Return `unknown` on timeout."""
     try:
         with Limits(timeout) as limits:
-            return _held_to(consistency, specification, operations, limits)
+            return _check_consistency(consistency, specification, operations, limits)
     except Interrupted as stop:
         stop.heard = True
         return Verdict(f"{consistency}({specification.name})", Status.UNKNOWN, str(stop))
 
 
-def _held_to(consistency: str, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
+def _check_consistency(consistency: str, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
     kind, _, value = consistency.partition("=")
     if kind == "sequential":
         return SequentiallyConsistent(specification, budget=None).judge(operations, limits.expired)
@@ -408,9 +421,18 @@ def _held_to(consistency: str, specification: Specification, operations: Sequenc
 def as_meant(
     specification: Specification, operations: Sequence[Operation], among: Sequence[Operation] = (), *, keys: bool = False
 ) -> tuple[Specification, Sequence[Operation]]:
-    """The specification that these operations ask for, and the operations with what goes without saying in them.
+    """Adapt a specification and its operations to the conventions that the history uses.
 
-    `among` is the whole history, if these are a part of it.  `keys` says that they name keys, where it need not be guessed.
+    For example, wrap the specification in `Independent` if the operations name keys, and fill in the owners of locks.
+
+    Args:
+        specification: The specification that the user asked for.
+        operations: The operations to check.
+        among: The whole history, if `operations` are only a part of it.
+        keys: Whether the operations are known to name keys.  If False, this is inferred.
+
+    Returns:
+        The specification and the operations to check.
     """
     if isinstance(specification, Register | CasRegister | VersionedRegister):
         plain = unversioned(operations)

@@ -1,8 +1,7 @@
-"""Sequential specifications of one's own by reference: `package.module:Name` or `path/to/file.py:Name`, as scenarios are found.
+"""Load a user's sequential specification from a reference: `package.module:Name` or `path/to/file.py:Name`.
 
-`Name` is a class that can be made without arguments, or a specification.  It is judged with care (`properties/models/user_model.py`): if it
-fails,
-that is a sentence with the line in its file, and no verdict.
+`Name` is a specification, or a class that takes no arguments.  `properties/models/user_model.py` wraps it during the check, so an exception
+in it becomes an error message with the line number instead of a verdict.
 """
 
 from __future__ import annotations
@@ -20,15 +19,15 @@ _BASE = "killpoint.properties.Specification"
 
 
 def is_reference(name: str) -> bool:
-    """True if a model's name is the place of one's own."""
+    """Return True if `name` refers to a file or module instead of a registered model."""
     return ":" in name or name.endswith(".py")
 
 
 def own_model(reference: str) -> Specification:
-    """The specification at this place.
+    """Import and return the specification that `reference` names.
 
     Raises:
-        UnknownModelError: there is nothing, or it is no specification, or it fails when it is imported or made; says where.
+        UnknownModelError: It does not exist, is not a specification, or raises while being imported or constructed.
     """
     place, _, name = reference.rpartition(":")
     if not place or not name:
@@ -36,7 +35,7 @@ def own_model(reference: str) -> Specification:
     try:
         module = module_of(place)
     except Exception as error:  # a module may raise anything while it is imported
-        raise UnknownModelError(f"the model {reference!r} cannot be loaded: {_told(error, place)}") from error
+        raise UnknownModelError(f"the model {reference!r} cannot be loaded: {_describe_error(error, place)}") from error
     found: object = module
     for part in name.split("."):
         if not hasattr(found, part):
@@ -49,9 +48,9 @@ def own_model(reference: str) -> Specification:
             found = found()
         except Exception as error:
             needs = f"{name}() fails"
-            if isinstance(error, TypeError) and _frame(error, place) is None:
+            if isinstance(error, TypeError) and _user_frame(error, place) is None:
                 needs = f"{name} needs arguments: give one that is made a name, such as `mine = {name}(...)`, and name that"
-            raise UnknownModelError(f"the model {reference!r}: {needs}: {_told(error, place)}") from error
+            raise UnknownModelError(f"the model {reference!r}: {needs}: {_describe_error(error, place)}") from error
     missing = [each for each in ("initial", "step") if not _has(found, each)]
     if missing:
         what = f"{name} is no specification, as it has no {' and no '.join(missing)}"
@@ -59,32 +58,32 @@ def own_model(reference: str) -> Specification:
         if _is_specification(found):
             advice = f"define {'them' if len(missing) > 1 else 'it'} in the class"
         raise UnknownModelError(f"the model {reference!r}: {what}: {advice}")
-    return found  # type: ignore[return-value]  # it has what it needs; `guard` sees to the rest
+    return found  # type: ignore[return-value]  # it has `initial` and `step`, and `guarded` checks the rest
 
 
 def _is_specification(found: object) -> bool:
-    """True for a specification that is not one of ours that was imported, or such a class."""
+    """Return True if `found` is a `Specification` subclass defined outside Killpoint, or an instance of one."""
     kind = found if isinstance(found, type) else type(found)
     return Specification in kind.__mro__ and not kind.__module__.startswith("killpoint.")
 
 
 def _has(found: object, name: str) -> bool:
-    """Whether something of this name is there, even if asking for it fails; a declaration in a protocol is none."""
+    """Return True if `found` defines the attribute, without evaluating it.  The protocol's own declaration does not count."""
     kinds = (found if isinstance(found, type) else type(found)).__mro__
     if any(name in vars(kind) for kind in kinds if kind is not Specification):
         return True
     return name in getattr(found, "__dict__", {})
 
 
-def _told(error: Exception, place: str) -> str:
-    frame = _frame(error, place)
+def _describe_error(error: Exception, place: str) -> str:
+    frame = _user_frame(error, place)
     where = f" ({frame.filename}, line {frame.lineno})" if frame is not None else ""
     said = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
     return f"{said}{where}"
 
 
-def _frame(error: Exception, place: str) -> traceback.FrameSummary | None:
-    """The innermost frame in the author's own code."""
+def _user_frame(error: Exception, place: str) -> traceback.FrameSummary | None:
+    """Return the innermost traceback frame that is in the user's module, or None."""
     stem = Path(place).stem if place.endswith(".py") else place.rpartition(".")[2]
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if Path(frame.filename) != Path(__file__)]
     return next((frame for frame in reversed(frames) if Path(frame.filename).stem == stem), None)

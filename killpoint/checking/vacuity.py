@@ -1,7 +1,7 @@
-"""Whether a history that nothing speaks against was put to the test at all.
+"""Detect histories that are valid only because nothing in them could have been wrong.
 
-Where every client timed out, or nobody ever read, no answer could have been wrong.  To call that valid would mislead, so it is `unknown`,
-with what was missing.
+Examples are a history in which every call timed out, and one without reads.  Their verdict becomes `unknown`, with a reason that names what
+is missing.
 """
 
 from __future__ import annotations
@@ -20,76 +20,76 @@ from .limits import Limits
 
 __all__ = ["tested", "too_short"]
 
-OBEYING = frozenset({"append", "delete", "enqueue", "insert", "push", "put", "set", "write"})
-"""Functions that may end ok whatever was there before, and whose results say nothing of it."""
+BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put", "set", "write"})
+"""Blind writes: functions that succeed in any state and whose results reveal nothing about it."""
 
-CHANGING = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
-"""The same, but for what a set returns of them: whether they changed it."""
+UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
+"""Updates that reveal nothing either, except on a set, where the result may say whether the set changed."""
 
 OUTCOMES = frozenset({"stats", "unhandled-errors"})
-"""Models that look at how operations ended, and at nothing else."""
+"""Models that check only how operations ended."""
 
 DENSEST = 1e-5
-"""Seconds from event to event, on average, below which times are hardly what they seem."""
+"""If events are on average closer together than this many seconds, the timestamps are probably in the wrong unit."""
 
 READS = frozenset({"r", "read"})
 
 
 def tested(verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation]) -> Verdict:
-    """The verdict of the model called `name`; `unknown` if it is valid because no operation could have shown that something is wrong."""
+    """Turn a valid verdict into `unknown` if no operation could have revealed a violation of the model called `name`."""
     if verdict.status is not Status.VALID or name in OUTCOMES:
         return verdict
     each = getattr(specification, "each", specification)
     name = next((model for model, made in MODELS.items() if type(made) is type(each)), name)
     known = [one for one in operations if one.outcome is OK]
-    what = "operation" if not known else _unanswered(name, each, operations, known)
+    what = "operation" if not known else _missing_operation(name, each, operations, known)
     if not what:
         return verdict
     remark = "".join(verdict.reason.partition(". But ")[1:])
     return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was put to the test{remark}")
 
 
-def _unanswered(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:
-    """What should have ended ok for this model, if none of those that did could have been wrong; empty if one could."""
+def _missing_operation(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:
+    """Name the kind of successful operation that the history lacks, or return "" if one of the `known` ones could reveal a violation."""
     if name in CHECKERS or (name not in MODELS and name not in TRANSACTIONAL):
-        return ""  # which say so themselves, or of which nobody knows what they look at
-    given = [one for one in operations if one.function.lower() in OBEYING - {"delete"}]
+        return ""  # workloads report this themselves, and the meaning of a user's functions is unknown
+    given = [one for one in operations if one.function.lower() in BLIND_WRITES - {"delete"}]
     if given and all(one.argument is None for one in given) and all(one.result is None for one in operations):
         return f"{given[0].function} that says what it was given"
-    if any(_tells(name, one) for one in known):
+    if any(_reveals_state(name, one) for one in known):
         return ""
     if isinstance(each, CasRegister) and any(one.outcome is Outcome.FAIL and each.evidence_of_failure(one) for one in operations):
         return ""
     if name in TRANSACTIONAL:
         return "transaction that reads"
-    return " or ".join(function for function in functions_of(MODELS[name]) if function not in OBEYING | CHANGING)
+    return " or ".join(function for function in functions_of(MODELS[name]) if function not in BLIND_WRITES | UPDATES)
 
 
 TRANSACTIONAL = frozenset({"list-append", "multi-register", "rw-register"})
 
 
-def _tells(name: str, one: Operation) -> bool:
-    """True if an operation that ended ok could have been wrong."""
+def _reveals_state(name: str, one: Operation) -> bool:
+    """Return True if this successful operation could reveal a violation."""
     if name in TRANSACTIONAL:
         return _reads(one.argument) or _reads(one.result)
     function = one.function.lower()
-    if function in CHANGING:
+    if function in UPDATES:
         answer = one.result[-1] if isinstance(one.result, tuple) and one.result else one.result
         return name == "set" and isinstance(answer, int) and answer in (0, 1)
-    return function not in OBEYING or name == "versioned-register"
+    return function not in BLIND_WRITES or name == "versioned-register"
 
 
 def _reads(transaction: Value) -> bool:
-    """True if there is a micro-operation that reads, behind a key or not."""
+    """Return True if the transaction contains a read, at any depth."""
     if not isinstance(transaction, tuple):
         return False
     return any(isinstance(part, tuple) and ((part[:1] and part[0] in READS) or _reads(part)) for part in transaction)
 
 
 def too_short(verdict: Verdict, seconds: float, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
-    """The verdict on how old reads were; `unknown` if some were old, and the whole history takes hardly any time.
+    """Turn a valid staleness verdict into `unknown` if reads were stale and the whole history is shorter than the bound.
 
-    Then they may be as old as they like, as the times are no nanoseconds.
+    The bound could not have been exceeded then.  The usual cause is timestamps that are not in nanoseconds.
     """
     times = [time for one in operations for time in (one.invoked_at, one.completed_at) if time is not None]
     lasted = max(times, default=0.0) - min(times, default=0.0)

@@ -1,8 +1,7 @@
-"""`killpoint check FILE --model NAME`: is a history that was recorded elsewhere right, and if not, why?
+"""`killpoint check FILE --model NAME`: check a recorded history and explain any violation.
 
-Right means linearizable, or what `--consistency NAME` says; for transactions (`list-append`, `rw-register`) isolated as
-`--isolation LEVEL` says; for workloads (`bank`, `set-full`, `kafka`, ...) what they promise.  Several models may be asked about one
-history.  `--html OUT` draws it.  `-` is standard input.
+Specifications are checked for linearizability or `--consistency NAME`, transactions for `--isolation LEVEL`, and workloads for their own
+guarantees.  Several models can be given at once.  `--html OUT` draws the history.  A FILE of `-` means standard input.
 """
 
 from __future__ import annotations
@@ -39,8 +38,8 @@ def run(options: Namespace) -> int:
     name, model = str(options.file), ",".join(options.model or ())
     try:
         with telling(), on_disk(options.file, options.timeout) as options.file:
-            verdict = _answer(model, options)
-    except Interrupted as stop:  # of standard input, as all else has limits of its own
+            verdict = _validate_and_check(model, options)
+    except Interrupted as stop:  # reading standard input timed out; later steps handle their own limits
         verdict = Verdict(model or name, Status.UNKNOWN, str(stop))
     if options.json:
         print_json({"file": name, "model": model, **as_plain(verdict)})
@@ -50,19 +49,19 @@ def run(options: Namespace) -> int:
     return code_of(verdict.status)
 
 
-def _answer(model: str, options: Namespace) -> Verdict:
-    """The verdict, if the question is one."""
+def _validate_and_check(model: str, options: Namespace) -> Verdict:
+    """Validate the arguments, then check the file."""
     if not options.file.exists():
         raise UsageError(f"{options.file} cannot be read: No such file or directory")
     if not model:
-        raise UsageError(f"--model is missing: {_asked(options)}")
+        raise UsageError(f"--model is missing: {_suggest_models(options)}")
     if options.html is not None:
         refuse_unwritable(options.html, options.file)
-    return _judged(model, options)
+    return _check_file(model, options)
 
 
-def _asked(options: Namespace) -> str:
-    """Which models know all operations of a history, of all models if it cannot be read; or that none does."""
+def _suggest_models(options: Namespace) -> str:
+    """Suggest the models that know every function in the file, or all models if the file cannot be read."""
     fit = [*models()]
     try:
         with Limits(options.timeout), Reading(quiet=options.json) as told:
@@ -74,8 +73,8 @@ def _asked(options: Namespace) -> str:
     return f"say what {options.file} is a history of, with one of {', '.join(fit)}" if fit else none_fits(called)
 
 
-def _judged(model: str, options: Namespace) -> Verdict:
-    """The verdict.  Specifications of somebody's own are asked in a child process, which can be ended whatever they do."""
+def _check_file(model: str, options: Namespace) -> Verdict:
+    """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
     if not any(is_reference(name) for name in options.model):
         return _within_limits(model, options)
     verdict = in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
@@ -86,15 +85,15 @@ def _judged(model: str, options: Namespace) -> Verdict:
 
 
 def _within_limits(model: str, options: Namespace) -> Verdict:
-    """The verdict; `unknown` if a limit ends what gives none of itself, such as reading."""
+    """Check the file under the time and memory limits, and draw it if asked.  Return `unknown` if a limit is exceeded."""
     memory = options.memory
     if memory is None:
         available = available_megabytes()
         memory = None if available is None else available / 2
     try:
-        # Each model has its own time; this is for the rest, such as reading.
+        # Each model has its own timeout.  This outer limit covers the rest, such as reading the file.
         with Limits(options.timeout, memory, grace=(len(options.model) - 1) * options.timeout + 1):
-            question = Question.of(model, options.isolation, options.consistency, _settings(options.option))
+            question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
             with Reading(quiet=options.json) as told:
                 examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=told)
     except Interrupted as stop:
@@ -102,7 +101,7 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
     except MemoryError:
         return Verdict(model, Status.UNKNOWN, "not decided, as there is no more memory")
     if options.html is not None:
-        from ..visualize import Picture  # noqa: PLC0415  # few want one, and it takes a while to import
+        from ..visualize import Picture  # noqa: PLC0415  # slow to import and rarely needed
 
         try:
             Picture.of(examined, f"{options.file.name}, {model}", options.timeout).save(options.html)
@@ -111,8 +110,8 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
     return examined.verdict
 
 
-def _settings(words: Sequence[str]) -> dict[str, str]:
-    """`NAME=VALUE` as a dictionary."""
+def _parse_options(words: Sequence[str]) -> dict[str, str]:
+    """Parse `NAME=VALUE` words into a dictionary."""
     settings = {}
     for word in words:
         name, equals, value = word.partition("=")

@@ -1,9 +1,8 @@
-"""Work done in a child process, which can be ended whatever it is in: for code of somebody else's that may never come back.
+"""Run a check in a child process, so that it can be killed if user code hangs.
 
-A signal ends anything that Python does, but not a call into C that does not look for signals (`sum(range(10**12))`): it keeps
-everything else in its process from running, threads too.  From outside it is a process like any other.  The child is a fork, so that
-it begins at once, with everything that is imported; what it found comes back through a pipe.  Where there is no fork (Windows), or
-other threads run, which a fork would lack, the work is done here.
+A signal cannot interrupt a C call that never checks for signals, such as `sum(range(10**12))`, and such a call blocks other threads too.
+The child is forked, so it starts at once with all modules imported, and it returns its result through a pipe.  The work runs in the current
+process if `fork` is unavailable (Windows) or other threads are running.
 """
 
 from __future__ import annotations
@@ -28,61 +27,61 @@ __all__ = ["in_child"]
 
 
 class _Answer(msgspec.Struct):
-    """What the child has to say: a verdict, a complaint about the input, or neither if it failed, which standard error tells."""
+    """The child's result: a verdict, or an error message about the input."""
 
     verdict: Verdict | None = None
     complaint: str = ""
 
 
 def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
-    """What `work` gives, done in a child that is killed after so many seconds; None if it was.
+    """Run `work` in a child process and return its verdict.  Kill the child and return None after `seconds`.
 
     Raises:
-        UsageError: what the work complained of; or the child ended without an answer.
+        UsageError: `work` rejected the input, or the child exited without a result.
     """
     if not hasattr(os, "fork") or threading.active_count() > 1:
         return work()
     sys.stdout.flush()
     sys.stderr.flush()
-    ours, theirs = os.pipe()
+    read_fd, write_fd = os.pipe()
     child = os.fork()
     if not child:
-        os.close(ours)
-        _answer(work, theirs)
-    os.close(theirs)
+        os.close(read_fd)
+        _run_child(work, write_fd)
+    os.close(write_fd)
     try:
-        told = _received(ours, time.monotonic() + seconds)
+        data = _read_all(read_fd, time.monotonic() + seconds)
     except BaseException:
-        _end(child)
+        _kill(child)
         raise
     finally:
-        os.close(ours)
-    if told is None:
-        _end(child)
+        os.close(read_fd)
+    if data is None:
+        _kill(child)
         return None
     _child, status = os.waitpid(child, 0)
-    if not told:
+    if not data:
         code = os.waitstatus_to_exitcode(status)
         how = f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
         raise UsageError(f"the process that asked the specification {how}, without an answer")
-    answer = msgspec.msgpack.decode(told, type=_Answer)
+    answer = msgspec.msgpack.decode(data, type=_Answer)
     if answer.verdict is None:
         raise UsageError(answer.complaint)
     return answer.verdict
 
 
-def _answer(work: Callable[[], Verdict], pipe: int) -> NoReturn:
-    """In the child: work, say what came of it, and leave without anything that belongs to the parent being done twice."""
+def _run_child(work: Callable[[], Verdict], pipe: int) -> NoReturn:
+    """Run `work` in the child, write the result to `pipe`, and exit without running the parent's cleanup handlers."""
     code = 1
     answer: _Answer | None = None
     try:
         answer = _Answer(work())
-    except Exception as error:  # noqa: BLE001  # told, and the parent fails too
+    except Exception as error:  # noqa: BLE001  # reported here, and the parent fails too
         if is_bad_input(error):
             answer = _Answer(complaint=str(error))
         else:
             traceback.print_exc()
-    except BaseException:  # noqa: BLE001, S110  # Ctrl-C, which the parent was told as well
+    except BaseException:  # noqa: BLE001, S110  # Ctrl-C, which the parent receives too
         pass
     try:
         if answer is not None:
@@ -95,19 +94,19 @@ def _answer(work: Callable[[], Verdict], pipe: int) -> NoReturn:
         os._exit(code)
 
 
-def _received(pipe: int, ends: float) -> bytes | None:
-    """All that comes through the pipe; None if it does not end in time."""
-    told = b""
+def _read_all(pipe: int, ends: float) -> bytes | None:
+    """Read the pipe to its end.  Return None if the monotonic time `ends` passes first."""
+    data = b""
     while (left := ends - time.monotonic()) > 0:
         ready, _, _ = select.select([pipe], [], [], min(left, 3600.0))
         if ready:
             block = os.read(pipe, 1 << 16)
             if not block:
-                return told
-            told += block
+                return data
+            data += block
     return None
 
 
-def _end(child: int) -> None:
+def _kill(child: int) -> None:
     os.kill(child, signal.SIGKILL)
     os.waitpid(child, 0)

@@ -1,6 +1,6 @@
-"""`killpoint convert FILE OUT --to FORMAT`: a history in the format of another checker, or a recorded one in ours.
+"""`killpoint convert FILE OUT --to FORMAT`: convert a history to Killpoint's format or another checker's.
 
-What the other format has no words for is left out, and said on standard error, a line each.
+Data that the target format cannot represent is dropped, with a note on standard error.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ def run(options: Namespace) -> int:
     if options.out == STANDARD_OUTPUT:
         exported = export(history, options.to)
         sys.stdout.buffer.writelines(exported.parts)
-        _remark(exported.notes)
+        _print_notes(exported.notes)
         return VALID
-    _remark(write_as(history, options.out, options.to))
+    _print_notes(write_as(history, options.out, options.to))
     show([f"{options.out}: {len(history.operations)} operations as {options.to}"])
     return VALID
 
 
-def _remark(notes: Iterable[str]) -> None:
+def _print_notes(notes: Iterable[str]) -> None:
     sys.stderr.writelines(f"note: {note}\n" for note in notes)

@@ -1,4 +1,4 @@
-"""How far a long file was read, on standard error: a bar, once it takes longer than a second; without a terminal a line now and then."""
+"""Show the progress of reading a file on standard error: a bar after one second on a terminal, and occasional lines otherwise."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from .console import Pulse, tell
 
 __all__ = ["Reading"]
 
-PATIENCE = 1.0
+BAR_DELAY = 1.0
 
 LONG = 5.0
-"""Seconds of reading after which what comes next takes a while, too."""
+"""If reading took more than this many seconds, tell the user that building the operations comes next."""
 
 MEGABYTE = 1 << 20
 
 
 class Reading:
-    """While entered, may be called with the bytes that were read and those there are; the bar goes when all are read."""
+    """A progress callback for `read_history`, and a context manager that removes the bar on exit."""
 
     def __init__(self, *, quiet: bool) -> None:
         self._quiet = quiet
@@ -34,7 +34,7 @@ class Reading:
         self._read = False
 
     def __call__(self, done: int, total: int) -> None:
-        """So much was read."""
+        """Report that `done` of `total` bytes have been read."""
         if done >= total and not self._read:
             self._read = True
             if not self._quiet and time.monotonic() - self._began > LONG:
@@ -48,7 +48,7 @@ class Reading:
             self._close()
         elif self._bar is not None:
             self._bar.update(self._bar.task_ids[0], completed=done)
-        elif time.monotonic() - self._began > PATIENCE:
+        elif time.monotonic() - self._began > BAR_DELAY:
             columns = (TextColumn("reading"), BarColumn(bar_width=24), DownloadColumn(), TimeRemainingColumn())
             self._bar = Progress(*columns, console=Console(file=sys.stderr, highlight=False), transient=True)
             self._bar.add_task("", total=total, completed=done)

@@ -1,4 +1,4 @@
-"""Standard input as a file, which `-` stands for: a history is read more than once, to tell lines, and a pipe only gives itself once."""
+"""Copy standard input to a temporary file, because finding line numbers needs a second pass over the history."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ STANDARD_INPUT = Path("-")
 
 @contextmanager
 def on_disk(path: Path, seconds: float | None = None) -> Iterator[Path]:
-    """The file, or for `-` one with all that comes through standard input, which complaints call `-` too, and which is gone afterwards.
+    """Yield `path`, or for `-` a temporary copy of standard input.  Error messages name the copy `-`.
 
     Raises:
-        Interrupted: that did not end within so many seconds.
-        UsageError: it cannot be read or kept; or what was complained of meanwhile.
+        Interrupted: Standard input did not end within `seconds`.
+        UsageError: Standard input cannot be read or stored, or the block raised `ReadError` or `UsageError` while using the copy.
     """
     if path != STANDARD_INPUT:
         yield path

@@ -1,7 +1,7 @@
-"""Writers of histories, for other checkers: what Jepsen, Knossos, Elle, elle-cli and Porcupine read.
+"""Write histories in the formats that Jepsen, Knossos, Elle, elle-cli and Porcupine read.
 
-What is written is read back by our readers as the same history, as far as the format has words for it; what it has none for is
-left out, and said (`Export.notes`).  What it cannot hold at all is an error, before anything is written.  Cost: linear.
+Killpoint's readers read the output back as the same history, as far as the format can represent it.  `Export.notes` lists what was dropped
+or changed.  A history that does not fit the format raises an error before anything is written.  Cost: linear.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .porcupine import export_porcupine
 __all__ = ["FORMATS", "Export", "ExportError", "export", "write_as"]
 
 
-def _ours(history: History) -> Export:
+def _export_jsonl(history: History) -> Export:
     try:
         return Export([encode_history(history)], ())
     except HistoryError as error:
@@ -28,24 +28,31 @@ def _ours(history: History) -> Export:
 
 
 FORMATS: dict[str, tuple[Callable[[History], Export], str]] = {
-    "jsonl": (_ours, "our own JSON Lines, which hold everything"),
+    "jsonl": (_export_jsonl, "our own JSON Lines, which hold everything"),
     "edn": (export_edn, "history.edn, for Jepsen, Knossos and Elle"),
     "elle": (export_json, "a JSON array of operations, for elle-cli"),
     "porcupine": (export_porcupine, "what Porcupine's tests read: a log of read, write, cas, or lines of get, put, append"),
 }
-"""Each format by its name, with what it is."""
+"""The writer and the description of each format, by name."""
 
 
 def export(history: History, form: str) -> Export:
-    """A history in another format.
+    """Encode a history in another format.
+
+    Args:
+        history: The history to encode.
+        form: A key of `FORMATS`.
+
+    Returns:
+        The encoded bytes, with notes on what was dropped or changed.
 
     Raises:
-        ExportError: there is no such format, or it cannot hold this history; says why.
+        ExportError: The format does not exist or cannot represent this history.
     """
     if form not in FORMATS:
         raise ExportError(f"there is no format {form!r}: choose one of {', '.join(FORMATS)}")
     if form == "jsonl":
-        return _ours(history)
+        return _export_jsonl(history)
     told, refusals = with_refusals(history)
     exported = FORMATS[form][0](told)
     notes = [f"attempts that returned false are failures there ({refusals})"] if refusals else []
@@ -55,10 +62,18 @@ def export(history: History, form: str) -> Export:
 
 
 def write_as(history: History, path: str | Path, form: str) -> tuple[str, ...]:
-    """Write a history to a file in another format, atomically; what was left out, one sentence each.
+    """Write a history to a file atomically, in another format.
+
+    Args:
+        history: The history to write.
+        path: The file to create or replace.
+        form: A key of `FORMATS`.
+
+    Returns:
+        One sentence for each thing that was dropped or changed.
 
     Raises:
-        ExportError: as for `export`, or the file cannot be written.
+        ExportError: The format does not exist or cannot represent this history, or the file cannot be written.
     """
     exported = export(history, form)
     try:

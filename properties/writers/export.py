@@ -1,4 +1,4 @@
-"""What all writers have in common: what they give, what they complain of, and how processes get numbers."""
+"""The result type, error type and helpers that all writers share."""
 
 from __future__ import annotations
 
@@ -14,18 +14,23 @@ LONGEST_NUMBER = 18
 
 
 class Export(NamedTuple):
-    """A history in another format: its bytes in parts, and what was left out, one sentence each."""
+    """An encoded history.
+
+    Attributes:
+        parts: The file's content, in chunks.
+        notes: One sentence for each thing that was dropped or changed.
+    """
 
     parts: Iterable[bytes]
     notes: tuple[str, ...]
 
 
 class ExportError(HistoryError):
-    """A history that cannot be written in some format: says why, and because of which operation."""
+    """A history cannot be written in the requested format."""
 
 
 def number_processes(history: History) -> dict[str, int]:
-    """A number for each process: its own if its name is one, else the next that is free, in the order of appearance."""
+    """Assign each process a number.  A numeric name keeps its value, and other names get the next free numbers in order of appearance."""
     names = dict.fromkeys(event.process for event in history if isinstance(event, Invoke))
     numbers = {name: int(name) for name in names if _is_number(name)}
     free = max(numbers.values(), default=-1) + 1
@@ -41,7 +46,7 @@ def _is_number(name: str) -> bool:
 
 
 def renumbered(numbers: dict[str, int]) -> list[str]:
-    """The note on processes whose numbers are not their names."""
+    """Return a note that lists the processes whose number differs from their name, if there are any."""
     given = [f"{name} is {number}" for name, number in numbers.items() if name != str(number)]
     if not given:
         return []
@@ -50,7 +55,11 @@ def renumbered(numbers: dict[str, int]) -> list[str]:
 
 
 def unseen(history: History) -> list[str]:
-    """The notes on what no other format holds."""
+    """Return notes on what every foreign format loses: observations, and the original numbering of events and operations.
+
+    Raises:
+        ExportError: An event has a negative time.
+    """
     notes = []
     if observations := sum(isinstance(event, Observe) for event in history):
         notes.append(f"what hosts said of themselves was left out ({observations} times): only our own format has a place for it")

@@ -1,14 +1,14 @@
-"""Histories for Jepsen's own checkers (Knossos, Elle) and for elle-cli: operation maps, in EDN or JSON.
+"""Write operation maps in EDN or JSON for Knossos, Elle and elle-cli::
 
     {:index 0, :time 100000000, :type :invoke, :process 0, :f :write, :value 3}
 
-Knossos takes the value of an `ok` for what was invoked, so where a result says nothing the argument is repeated, and the result stands
-beside it as `:killpoint/result`; likewise the name of a process that is no number, and an incident's host and detail.  Others leave
-such fields out; our reader takes them, so that operations and incidents come back as they were.  Bytes are
-`#killpoint/bytes "00ff"` in EDN, for which other readers need to be told of the tag.
+Knossos takes the value of an `ok` record as the invoked value.  Such records therefore repeat the argument of a write, and the real result
+goes into `:killpoint/result`.  Similar fields hold non-numeric process names and an incident's host and detail.  Other tools ignore these
+fields, and Killpoint's reader uses them to restore the history.  Bytes are written as `#killpoint/bytes "00ff"`, a tag that other EDN
+readers must register.
 
-Jepsen ends every operation, if need be with `info`, and Elle relies on it: it fails on a read of what a transaction wrote that has no
-end.  So operations that were still open when the history ended get such an end.
+Elle fails on a read of a value whose writing transaction never completed.  Operations that are still open at the end therefore get an
+`info` completion, as in Jepsen.
 """
 
 from __future__ import annotations
@@ -37,28 +37,28 @@ ESCAPED = re.compile('["\\\\\x00-\x1f\x7f\u0085\u2028\u2029\ud800-\udfff]')
 ESCAPES = {"\n": "\\n", "\t": "\\t", "\r": "\\r", "\\": "\\\\", '"': '\\"'}
 EITHER = ("get", "delete")
 GIVING = frozenset({"add", "cas", "enqueue", "insert", "push", "remove", "transfer", "write"})
-"""Functions of whose end Jepsen's checkers want to know what was given, whatever was returned."""
+"""Functions whose completion record must repeat the argument for Jepsen's checkers, whatever they returned."""
 PAIRED = ("put", "append")
 KEYWORDS = ("type", "f")
 TRANSACTIONS = ("txn", "send", "poll")
-"""Functions whose values are made of micro-operations."""
+"""Functions whose values are lists of micro-operations."""
 MOST_DIGITS = 1000
 
 
 def export_edn(history: History) -> Export:
-    """`history.edn`: one map per line.
+    """Encode a history as `history.edn`, with one map per line.
 
     Raises:
-        ExportError: a value is none of a history.
+        ExportError: A value has an unsupported type.
     """
-    return _exported(history, [*map(_edn_row, _rows(history))])
+    return _with_notes(history, [*map(_edn_row, _rows(history))])
 
 
 def export_json(history: History) -> Export:
-    """An array of maps, one per line.
+    """Encode a history as a JSON array, with one object per line.
 
     Raises:
-        ExportError: a value is none of a history.
+        ExportError: A value has an unsupported type.
     """
     encode = msgspec.json.Encoder().encode
     parts, before = [], b"["
@@ -68,14 +68,14 @@ def export_json(history: History) -> Export:
         except (HistoryError, UnicodeEncodeError) as error:
             raise ExportError(f"event {row['index']}: {error}") from None
         before = b",\n"
-    return _exported(history, [*parts, b"]\n" if parts else b"[]\n"])
+    return _with_notes(history, [*parts, b"]\n" if parts else b"[]\n"])
 
 
 def _plain(value: Value) -> object:
     return {key: plain(one) for key, one in value.items()} if isinstance(value, Mapping) else plain(value)
 
 
-def _exported(history: History, parts: list[bytes]) -> Export:
+def _with_notes(history: History, parts: list[bytes]) -> Export:
     notes = unseen(history) + renumbered(number_processes(history))
     if still_open := len(_missing_ends(history)):
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
@@ -89,7 +89,7 @@ def _nanoseconds(time: float) -> int:
 
 
 def _missing_ends(history: History) -> list[Complete]:
-    """An end for every operation that has none, at the time of the last event."""
+    """Return an `info` completion, at the time of the last event, for each operation that is still open."""
     begun: dict[int, Invoke] = {}
     index, time = 0, 0.0
     for event in history:
@@ -102,15 +102,15 @@ def _missing_ends(history: History) -> list[Complete]:
 
 
 def _rows(history: History) -> Iterator[dict[str, Value]]:
-    """The fields of each event, by their names."""
+    """Yield the Jepsen fields of each event.  Observations are skipped."""
     numbers = number_processes(history)
     index = 0
     for event in chain(history, _missing_ends(history)):
         row: dict[str, Value] = {"index": index, "time": _nanoseconds(event.time)}
         if isinstance(event, Invoke):
             row |= {"type": "invoke", "process": numbers[event.process], "f": event.function}
-            row |= _keyed(event.function, event.argument, event.argument)
-            # To a reader an argument that is missing is one that stands where the operation ends.
+            row |= _value_fields(event.function, event.argument, event.argument)
+            # Store the argument separately if the reader would parse it differently or fill it in from the completion.
             if is_missing(event.function, event.argument) or not same(
                 argument_of(event.function, row.get("key"), row["value"]), event.argument
             ):
@@ -120,14 +120,14 @@ def _rows(history: History) -> Iterator[dict[str, Value]]:
             row |= {"type": event.outcome.value, "process": numbers[event.process], "f": invoked.function}
             known = event.outcome is Outcome.OK and (event.result is not None or invoked.function in EITHER)
             known = known and (invoked.function not in GIVING or invoked.argument is None)
-            row |= _keyed(invoked.function, invoked.argument, event.result if known else invoked.argument, known=known)
+            row |= _value_fields(invoked.function, invoked.argument, event.result if known else invoked.argument, known=known)
             read = result_of(invoked.function, row.get("key"), row["value"], invoked.argument) if event.outcome is Outcome.OK else None
             if not same(read, event.result):
                 row[RESULT] = event.result
             if event.error is not None:
                 row["error"] = event.error
         elif isinstance(event, Incident):
-            row |= {"type": "info", "process": NEMESIS, "f": event.kind, **_told(event)}
+            row |= {"type": "info", "process": NEMESIS, "f": event.kind, **_incident_fields(event)}
         else:
             continue
         if isinstance(event, Invoke | Complete) and event.process != str(numbers[event.process]):
@@ -136,8 +136,8 @@ def _rows(history: History) -> Iterator[dict[str, Value]]:
         index += 1
 
 
-def _keyed(function: str, argument: Value, value: Value, *, known: bool = False) -> dict[str, Value]:
-    """The value, and the key where the function has one."""
+def _value_fields(function: str, argument: Value, value: Value, *, known: bool = False) -> dict[str, Value]:
+    """Return the `value` field, and the `key` field for functions of a key-value store."""
     if function in EITHER:
         return {"key": argument, "value": value if known else None}
     if function in PAIRED and isinstance(argument, tuple) and len(argument) == 2:
@@ -145,7 +145,7 @@ def _keyed(function: str, argument: Value, value: Value, *, known: bool = False)
     return {"value": value}
 
 
-def _told(incident: Incident) -> dict[str, Value]:
+def _incident_fields(incident: Incident) -> dict[str, Value]:
     detail = dict(incident.detail)
     told: dict[str, Value] = {"value": detail.get("value") if list(detail) == ["value"] else None}
     if incident.host is not None:
@@ -175,7 +175,7 @@ def _keyword(name: str) -> str:
 
 
 def _transaction(value: tuple[Value, ...]) -> str:
-    """Elle knows micro-operations by keywords: `[:append "x" 1]`."""
+    """Format a transaction with keywords as function names, as Elle requires: `[:append "x" 1]`."""
     return f"[{' '.join(_micro_operation(one) for one in value)}]"
 
 
@@ -186,10 +186,10 @@ def _micro_operation(one: Value) -> str:
 
 
 def edn_text(value: Value) -> str:
-    """A value in EDN, on one line.
+    """Format a value as one line of EDN.
 
     Raises:
-        ExportError: it is no value of a history.
+        ExportError: The value has an unsupported type.
     """
     if value is None:
         return "nil"

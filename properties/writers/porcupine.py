@@ -1,16 +1,19 @@
-"""Histories for Porcupine's tests (`porcupine_test.go`), which read two kinds of file and nothing else.
+"""Write histories in the two formats that Porcupine's tests (`porcupine_test.go`) read.
 
-Registers of natural numbers, as Jepsen's etcd test logged them, and stores of texts:
+One is the log of Jepsen's etcd test, for a register of natural numbers.  The other is for a key-value store of strings::
 
     INFO  jepsen.util - 0	:invoke	:cas	[1 2]
     {:process 0, :type :invoke, :f :put, :key "0", :value "x"}
 
-Porcupine takes an operation whose end it does not see for one that may have happened, which is right for `info`.  It has no form for
-one that certainly did not happen (a `fail`), but for compare-and-sets whose comparison failed.  So these are left out, and that does not
-change what is right; and so are reads of which nobody knows an answer: they say nothing, of a store its parser would take them to
-have found the key empty, and of a register they cost its search a thousandfold (measured).  Its processes never go on after an
-unknown outcome, so each name gets a number of its own.  Its parsers take numbers of 63 bits and lines of less than 4,096 bytes, and say
-nothing of others but panic, or take all larger numbers for one.
+Porcupine treats an operation without a completion as one that may have happened, which matches `info`.  Two kinds of operation are dropped,
+which does not change the verdict:
+
+- Failed operations, which the formats cannot express.  A compare-and-set whose comparison failed is kept.
+- Reads without a result.  Porcupine's store parser would treat them as reads of an empty value, and they slow its register search about a
+  thousandfold.
+
+Each process name gets its own number, because Porcupine's processes never continue after an unknown outcome.  Numbers must fit in 63 bits
+and lines must be shorter than 4,096 bytes.  Otherwise its parsers panic or treat all larger numbers as equal.
 """
 
 from __future__ import annotations
@@ -32,10 +35,10 @@ UNWRITABLE = re.compile(r'["\\\x00-\x1f\x7f\u0085\u2028\u2029\ud800-\udfff]')
 
 
 def export_porcupine(history: History) -> Export:
-    """The log of a register, or the lines of a store.
+    """Encode the history of a register or a key-value store for Porcupine.
 
     Raises:
-        ExportError: it is neither, or holds values that the format cannot; says which operation.
+        ExportError: The history has other functions, or values that the format cannot hold.
     """
     functions = sorted({operation.function for operation in history.operations})
     if REGISTER.issuperset(functions):
@@ -45,7 +48,7 @@ def export_porcupine(history: History) -> Export:
     else:
         raise _no_model(functions)
     unanswered = {one.id for one in history.operations if one.function in ("read", "get") and not one.ok}
-    failed = {one.id for one in history.operations if one.id not in unanswered and _cannot_be_told(one)}
+    failed = {one.id for one in history.operations if one.id not in unanswered and _is_inexpressible_failure(one)}
     if len(unanswered) + len(failed) == len(history.operations):
         raise ExportError("nothing would be left for Porcupine: every operation failed, or is a read without an answer")
     notes = [*unseen(history), *renumbered(number_processes(history))]
@@ -71,10 +74,10 @@ def _no_model(functions: Sequence[str]) -> ExportError:
     return ExportError(f"{known}, and this has {both}")
 
 
-def _cannot_be_told(operation: Operation) -> bool:
+def _is_inexpressible_failure(operation: Operation) -> bool:
     if operation.outcome is not Outcome.FAIL:
         return False
-    # A cas that failed for another reason than its comparison says nothing of the register.
+    # A cas that failed with an error, and not in its comparison, reveals nothing about the register.
     return operation.function != "cas" or operation.error is not None
 
 
@@ -86,7 +89,7 @@ def _lines(history: History, left_out: set[int], line: Callable[[Operation, int,
             operation = history.operation(event.operation)
             written = line(operation, numbers[event.process], kind).encode() + b"\n"
             if len(written) >= LONGEST_LINE:
-                raise _refused(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
+                raise _unsupported_error(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
             yield written
         elif isinstance(event, Incident) and line is _log_line and " " not in event.kind:
             yield f"INFO  jepsen.util - :nemesis\t:info\t:{event.kind}\tnil\n".encode()
@@ -96,7 +99,7 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
     function, argument = operation.function, operation.argument
     if function == "cas":
         if not isinstance(argument, tuple) or len(argument) != 2:
-            raise _refused(operation, "the argument of a cas is a pair")
+            raise _unsupported_error(operation, "the argument of a cas is a pair")
         value = f"[{_natural(operation, argument[0])} {_natural(operation, argument[1])}]"
     elif function == "write":
         value = _natural(operation, argument)
@@ -109,7 +112,7 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
 def _natural(operation: Operation, value: Value) -> str:
     if type(value) is not int or not 0 <= value <= GREATEST:
         keys = " (of a history of several keys it takes one log per key)" if isinstance(value, tuple) else ""
-        raise _refused(operation, f"{render(value)} is none of the natural numbers of 63 bits that its registers hold{keys}")
+        raise _unsupported_error(operation, f"{render(value)} is none of the natural numbers of 63 bits that its registers hold{keys}")
     return str(value)
 
 
@@ -120,13 +123,13 @@ def _store_line(operation: Operation, process: int, kind: str) -> str:
     elif isinstance(argument, tuple) and len(argument) == 2:
         key, value = argument[0], _text(operation, argument[1])
     else:
-        raise _refused(operation, "the argument is no pair of key and value")
+        raise _unsupported_error(operation, "the argument is no pair of key and value")
     return f"{{:process {process}, :type :{kind}, :f :{operation.function}, :key {_text(operation, key)}, :value {value}}}"
 
 
 def _text(operation: Operation, value: Value) -> str:
     if not isinstance(value, str) or UNWRITABLE.search(value):
-        raise _refused(operation, f"{render(value)} is none of the plain texts that its stores hold")
+        raise _unsupported_error(operation, f"{render(value)} is none of the plain texts that its stores hold")
     return f'"{value}"'
 
 
@@ -134,5 +137,5 @@ def _one_line(error: str) -> str:
     return UNWRITABLE.sub(" ", error).strip()[:LONGEST_ERROR]
 
 
-def _refused(operation: Operation, why: str) -> ExportError:
+def _unsupported_error(operation: Operation, why: str) -> ExportError:
     return ExportError(f"Porcupine's format cannot hold operation {operation.id}, {operation.describe()}: {why}")
