@@ -1,0 +1,72 @@
+"""Adapters for released names that Killpoint itself no longer uses.  `_moved.py` serves them under their old paths."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+
+import outcome
+
+from .properties._support.batch_monitor import Judging, advised
+from .properties.readers.errors import ReadError
+from .properties.readers.field_names import TIMES, Strangers, simple
+from .properties.readers.jepsen import take
+from .properties.readers.records import NANOSECONDS, Recording
+from .properties.specification import UnknownFunctionError
+
+__all__ = ["advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
+
+
+class _InlineThreads:
+    """A replacement for trio's thread cache that runs each job at once, in the calling thread."""
+
+    def start_thread_soon(
+        self, call: Callable[[], object], deliver: Callable[[outcome.Outcome[object]], object], _name: str | None = None
+    ) -> None:
+        """Run `call` and pass its outcome to `deliver`."""
+        deliver(outcome.capture(call))
+
+
+inline_threads = _InlineThreads()
+
+
+@contextmanager
+def advice(prop: Judging) -> Iterator[None]:
+    """Convert an `UnknownFunctionError` into a `SpecificationError` that explains how to restrict `prop` to its functions."""
+    try:
+        yield
+    except UnknownFunctionError as error:
+        raise advised(prop, error) from None
+
+
+def refuse_unknown(
+    records: Iterable[Mapping[str, object]], known: Callable[[str], bool], ignored: Collection[str], path: str, roles: str
+) -> None:
+    """Raise `ReadError` if a field that may affect the verdict is neither `known` nor `ignored`.  The message suggests `roles`."""
+    unknown = Strangers(ignored)
+    with suppress(ReadError):  # the last record may be cut off
+        for record in records:
+            for name, value in record.items():
+                if value is not True and not known(name):
+                    unknown.look(name, value, record.get("type"))
+    unknown.refuse(path, roles)
+
+
+def refuse_other_order(records: Iterable[object], path: str) -> None:
+    """Raise `ReadError` if records without `time` and `index` have another time field that contradicts their order."""
+    recording, field = Recording(), None
+    with suppress(ValueError):  # the last record may be cut off
+        for record in records:
+            if not isinstance(record, dict) or "time" in record or "index" in record:
+                return
+            field = field or next((name for name in record if simple(name) in TIMES), None)
+            time = record.get(field)
+            if not isinstance(time, int | float):
+                return
+            nanoseconds = time if isinstance(time, int) else int(time * NANOSECONDS)
+            take({key: record.get(key) for key in ("process", "type", "f")} | {"time": nanoseconds}, recording)
+    if recording.operations:
+        try:
+            recording.history(path)
+        except ReadError as error:
+            raise ReadError(f"{error.what} (the times are from the field {field}; remove it if it means something else)", path) from None
