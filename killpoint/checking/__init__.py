@@ -1,7 +1,7 @@
-"""Checking a recorded history: what `killpoint check` does, without the terminal.
+"""Check recorded histories.  This is the library behind `killpoint check`.
 
-`catalog` names everything that a history can be held to, `question` is what somebody asks of one, `examined` answers it.  `own` finds
-specifications of the user's own, `limits` ends what takes too long or too much.
+`catalog` describes the registered checkers, `request` parses what the user asks for, and `runner` performs the check.  `user_models`
+loads user specifications, and `limits` enforces the time and memory limits.
 """
 
 from ..properties.isolation import LEVELS, WORKLOADS

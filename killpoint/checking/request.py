@@ -1,4 +1,4 @@
-"""What somebody asks of a history: which models it is to be held to, how strictly, and with which parameters."""
+"""Parse and validate a request to check a history: the models, the consistency or isolation level, and the options."""
 
 from __future__ import annotations
 
@@ -10,13 +10,15 @@ from typing import Self
 
 import msgspec
 
+from ..properties._support.plugins import PluginError
 from ..properties.consistency import GUARANTEES
 from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
 from ..properties.models.user_model import guarded
+from ..properties.registry import Checker, all_checkers, find_checker
 from ..properties.specification import Specification
 from ..properties.workloads import Workload
-from .catalog import CHECKERS, CONSISTENCY, MODELS, TRANSACTIONS, Configurable, UnknownModelError, models, options_of
+from .catalog import CONSISTENCY, Configurable, UnknownModelError, options_of
 from .user_models import is_reference, own_model
 
 __all__ = ["Question", "spelled"]
@@ -24,9 +26,14 @@ __all__ = ["Question", "spelled"]
 
 @dataclass(frozen=True)
 class Question:
-    """The models to hold a history to, each once, by name: it is in one of the three tables.
+    """The models to check a history against, with their options applied.
 
-    `consistency` (see `CONSISTENCY`) is what specifications are held to instead of linearizability, and transactions instead of a level.
+    Attributes:
+        names: The model names, without duplicates.  Each is a key of exactly one of the next three mappings.
+        specifications: The sequential specifications.
+        checkers: The workload checkers.
+        transactions: The transaction workloads, each with its isolation level.
+        consistency: A value of `--consistency` that replaces linearizability and the isolation level, or None.
     """
 
     names: tuple[str, ...]
@@ -43,40 +50,36 @@ class Question:
         consistency: str | None = None,
         options: Mapping[str, str] | None = None,
     ) -> Self:
-        """The question that these words ask.
+        """Build a request from command-line strings.  The arguments are those of `check`.
 
         Raises:
-            UnknownModelError: there is no such model, level, consistency or option, or they do not go together; or a specification
-                of the user's own cannot be made.
+            UnknownModelError: A model, level, consistency or option does not exist, they cannot be combined, or a model cannot be loaded.
         """
         names = tuple(dict.fromkeys(name.strip() for name in model.split(",")))
-        for name in names:
-            if name not in models() and not is_reference(name):
-                near = _by_class(name) or get_close_matches(name, models())
-                hint = f"did you mean {' or '.join(near)}?" if near else f"choose one of {', '.join(models())}"
-                raise UnknownModelError(f"there is no model {name!r}: {hint}")
+        entries = {name: _require_checker(name) for name in names if not is_reference(name)}
         if isolation is not None:
             _check_isolation(isolation, names)
         if consistency is not None:
             _check_consistency(consistency, names, isolation)
         own = {name: own_model(name) for name in names if is_reference(name)}
-        levels = {name: replace(prop, level=isolation or prop.level) for name, prop in TRANSACTIONS.items()}
-        known: dict[str, Configurable] = {**MODELS, **CHECKERS, **levels}
-        made = {**own, **_configured({name: known[name] for name in names if name in known}, options or {})}
+        known = {name: entry.instance for name, entry in entries.items()}
+        if isolation is not None:
+            known |= {name: replace(prop, level=isolation) for name, prop in known.items() if isinstance(prop, Isolation)}
+        made = _apply_options(known, options or {})
         return cls(
             names,
-            {name: model for name, model in made.items() if name in MODELS or name in own},
-            {name: model for name, model in made.items() if name in CHECKERS},
-            {name: model for name, model in made.items() if name in TRANSACTIONS},
+            own | {name: model for name, model in made.items() if entries[name].kind == "specification"},
+            {name: model for name, model in made.items() if entries[name].kind == "workload"},
+            {name: model for name, model in made.items() if entries[name].kind == "transactions"},
             None if consistency == "linearizable" else consistency,
         )
 
     @classmethod
     def about(cls, specification: Specification, consistency: str | None = None) -> Self:
-        """The question whether a history is right for this specification.
+        """Build a request for one specification object.
 
         Raises:
-            UnknownModelError: there is no such consistency.
+            UnknownModelError: The consistency does not exist.
         """
         name = guarded(specification).name
         if consistency is not None:
@@ -84,9 +87,19 @@ class Question:
         return cls((name,), {name: specification}, {}, {}, None if consistency == "linearizable" else consistency)
 
 
-def _by_class(name: str) -> list[str]:
-    """The model whose class is called so, which is the name that verdicts give."""
-    return [model for model, made in {**MODELS, **CHECKERS}.items() if type(made).__name__.lower() == name.lower()]
+def _require_checker(name: str) -> Checker:
+    try:
+        checker = find_checker(name)
+    except PluginError as error:
+        raise UnknownModelError(str(error)) from error
+    if checker is None:
+        known = all_checkers()
+        # Verdicts name a model by its class, so users may type that name.
+        by_class = [each.name for each in known.values() if type(each.instance).__name__.lower() == name.lower()]
+        near = by_class or get_close_matches(name, known)
+        hint = f"did you mean {' or '.join(near)}?" if near else f"choose one of {', '.join(known)}"
+        raise UnknownModelError(f"there is no model {name!r}: {hint}")
+    return checker
 
 
 def _check_isolation(isolation: str, names: Sequence[str]) -> None:
@@ -108,7 +121,7 @@ def _check_consistency(consistency: str, names: Sequence[str], isolation: str | 
     if any(name in WORKLOADS for name in names) and kind not in GUARANTEES:
         what = f"of transactions sessions may have guarantees ({', '.join(GUARANTEES)}), and for all else there are levels of isolation"
         raise UnknownModelError(f"{what}: {kind} is neither")
-    if all(name in CHECKERS for name in names):
+    if all(checker is not None and checker.kind == "workload" for checker in map(find_checker, names)):
         raise UnknownModelError(f"a consistency is for specifications and transactions, and {' and '.join(names)} is neither")
     if kind == "k-atomic" and not (value.isascii() and value.isdigit() and int(value[:9]) > 0):
         raise UnknownModelError(f"how many versions? k-atomic=2, say, and not {consistency!r}")
@@ -125,8 +138,8 @@ def _is_time(text: str) -> bool:
         return False
 
 
-def _configured(models: Mapping[str, Configurable], options: Mapping[str, str]) -> dict[str, Configurable]:
-    """The models, each with the options that are its own."""
+def _apply_options(models: Mapping[str, Configurable], options: Mapping[str, str]) -> dict[str, Configurable]:
+    """Return the models with each option applied to every model that has it."""
     made = {**models}
     for option, text in options.items():
         owners = [name for name in made if option.replace("_", "-") in options_of(made[name])]
@@ -136,19 +149,19 @@ def _configured(models: Mapping[str, Configurable], options: Mapping[str, str]) 
             raise UnknownModelError(f"there is no option {option!r}: {told}")
         for name in owners:
             try:
-                made[name] = _with(made[name], options_of(made[name])[option.replace("_", "-")], text)
+                made[name] = _set_field(made[name], options_of(made[name])[option.replace("_", "-")], text)
             except ValueError as error:
                 raise UnknownModelError(f"{name} cannot have the option {option}={text}: {error}") from None
     return made
 
 
-def _with(model: Configurable, field: str, text: str) -> Configurable:
-    """The model with a field set, from a word.
+def _set_field(model: Configurable, field: str, text: str) -> Configurable:
+    """Return a copy of the model with `field` set to the value that `text` spells.
 
     Raises:
-        ValueError: the word is no such value.
+        ValueError: `text` does not fit the field's type.
     """
-    kind = next(str(one.type) for one in fields(model) if one.name == field)
+    kind = next(one.type.__name__ if isinstance(one.type, type) else str(one.type) for one in fields(model) if one.name == field)
     value: object = text
     if kind.startswith("bool"):
         if text not in ("true", "false"):
@@ -159,20 +172,20 @@ def _with(model: Configurable, field: str, text: str) -> Configurable:
     elif kind.startswith("float"):
         value = _number(float, text, "a number")
     elif kind.startswith("frozenset"):
-        value = frozenset(map(_atom, text.split(",")) if "Value" in kind else text.split(","))
+        value = frozenset(map(_parse_scalar, text.split(",")) if "Value" in kind else text.split(","))
     elif kind == "Value":
-        value = _atom(text)
+        value = _parse_scalar(text)
     return replace(model, **{field: value})
 
 
 def spelled(option: str, value: Value) -> str:
-    """How an option is given this number or text in a shell: `initial=5`, and `'initial="5"'` for the text."""
+    """Format an option for a shell: `initial=5` for a number, and `'initial="5"'` for a string that looks like one."""
     word = str(value)
-    return quote(f"{option}={word if _atom(word) == value else msgspec.json.encode(value).decode()}")
+    return quote(f"{option}={word if _parse_scalar(word) == value else msgspec.json.encode(value).decode()}")
 
 
-def _atom(text: str) -> object:
-    """A number, true, false or nil as EDN and JSON have them, or a text, in quotes or not."""
+def _parse_scalar(text: str) -> object:
+    """Parse a number, `true`, `false`, `nil` or `null`.  Treat other text as a string, with or without quotes."""
     if text == "nil":
         return None
     try:

@@ -34,13 +34,13 @@ from ..properties.specification import Specification, SpecificationError, Unknow
 from ..properties.verdict import Status, Verdict
 from ..properties.workloads import ByKey, Workload, composed
 from ..recorder import Recorder
-from .catalog import ASKING, LOCKING, MODELS, UnknownModelError, fitting, functions_known, none_fits, slips
+from .catalog import LOCKING, MODELS, UnknownModelError, fitting, functions_known, keyless_functions, none_fits, slips
 from .first_violation import at_first
 from .hints import advised, begun, but, doubted, mistyped, overlooked, unanswered, unread
 from .limits import Limits
 from .normalize import SETTING, asked_by_key, drained, grown, in_small_letters, keyless, named, paired, translated, unlabelled, unversioned
 from .request import Question
-from .user_models import is_reference
+from .user_models import is_user_model
 from .vacuity import tested, too_short
 
 __all__ = ["Examined", "as_meant", "check", "examine"]
@@ -187,7 +187,7 @@ def examine(
 def _reject_typos(history: History, question: Question, path: str | None) -> None:
     """Raise `ReadError` for a misspelled function name, which a workload would otherwise skip silently."""
     meant = slips((one.function for one in _lowercase_functions(question.names, history.operations)), question.names)
-    if not meant or any(map(is_reference, question.names)):  # a user's specification may know these functions
+    if not meant or any(map(is_user_model, question.names)):  # a user's specification may know these functions
         return
     found = next(one for one in history.operations if one.function in meant)
     what = f"{found.function} is no operation of {' or '.join(question.names)}: did you mean {meant[found.function]}?"
@@ -197,7 +197,7 @@ def _reject_typos(history: History, question: Question, path: str | None) -> Non
 def _lowercase_functions(names: Sequence[str], operations: Sequence[Operation]) -> Sequence[Operation]:
     """Lowercase the function names that these models know in lowercase.  Do nothing if one of the models is the user's."""
     known = {function for name in names for function in functions_known(name) or ()}
-    return operations if any(map(is_reference, names)) else in_small_letters(operations, known)
+    return operations if any(map(is_user_model, names)) else in_small_letters(operations, known)
 
 
 def _check_with_location(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
@@ -210,7 +210,7 @@ def _check_with_location(question: Question, name: str, history: History, timeou
         said = str(error)
         if isinstance(error, UnknownFunctionError):
             # Suggest writing a model only if the user has none and this one knows no function at all.  Otherwise it may be a typo.
-            some = is_reference(name) or any(one.function in error.functions for one in history.operations)
+            some = is_user_model(name) or any(one.function in error.functions for one in history.operations)
             said += f": {_suggest_models(history.operations, name, some=some)}"
         elif found is not None and error.operation is None:
             said += f", as in operation {found.id} of process {found.process}, {found.called()}"
@@ -221,7 +221,7 @@ def _check_with_location(question: Question, name: str, history: History, timeou
 
 def _find_malformed(question: Question, name: str, operations: Sequence[Operation]) -> Operation | None:
     """Return the first operation that a registered specification rejects as malformed, or None."""
-    if name not in question.specifications or is_reference(name):
+    if name not in question.specifications or is_user_model(name):
         return None
     specification, given = as_meant(question.specifications[name], operations)
     for operation in given:
@@ -253,8 +253,8 @@ def _check_model(question: Question, name: str, history: History, timeout: float
     if name in MODELS and known is not None:
         _refuse_unknown(question.specifications[name], known, given)
     returns = getattr(question.specifications[name], "cas_returns", "")
-    spoken = given if is_reference(name) else refused(given, returns=returns)
-    meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed)
+    spoken = given if is_user_model(name) else refused(given, returns=returns)
+    meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed, name=name)
     return _check_specification(question.consistency, history, spoken, *meant, timeout, path)
 
 
@@ -264,11 +264,11 @@ def _normalize(name: str, operations: Sequence[Operation]) -> Sequence[Operation
         operations = _lowercase_functions((name,), operations)
     if name == "kv":
         operations = translated(operations, SETTING)
-    if not is_reference(name):
+    if not is_user_model(name):
         operations = named(operations)
-    if ASKING.get(name, frozenset()) >= LOCKING:
+    if keyless_functions(name) >= LOCKING:
         operations = translated(operations)
-    if "txn" in ASKING.get(name, ()):
+    if "txn" in keyless_functions(name):
         return grown(unlabelled(operations))
     if name == "total-queue":
         return drained(operations)
@@ -279,7 +279,7 @@ def _check_workload(
     checker: Workload, name: str, history: History, operations: Sequence[Operation], judged: Sequence[Operation], path: str | None
 ) -> Examined:
     """Run a workload checker, key by key if the history has keys."""
-    split = name in ASKING and (history.keyed or keyed(judged, ASKING[name]))
+    split = bool(keyless_functions(name)) and (history.keyed or keyed(judged, keyless_functions(name)))
     if split:
         checker.refuse_unfit(operations)
     verdict, parts = ByKey(checker).decided(judged) if split else (checker.judge(operations), ())
@@ -299,7 +299,7 @@ def _check_transactions(
     # Only `rw-register` may need a search, so only it gets the timeout.
     try:
         with Limits(timeout if name == "rw-register" else None):
-            if history.keyed or keyed(given, ASKING[name]):
+            if history.keyed or keyed(given, keyless_functions(name)):
                 verdict, parts = ByKey(prop).decided(given)
                 return Examined(verdict, history, parts[0].operations, workload=name, level=level, places=places, parts=parts)
             verdict = found = prop.judge(given)
@@ -419,7 +419,7 @@ def _check_consistency(consistency: str, specification: Specification, operation
 
 
 def as_meant(
-    specification: Specification, operations: Sequence[Operation], among: Sequence[Operation] = (), *, keys: bool = False
+    specification: Specification, operations: Sequence[Operation], among: Sequence[Operation] = (), *, keys: bool = False, name: str = ""
 ) -> tuple[Specification, Sequence[Operation]]:
     """Adapt a specification and its operations to the conventions that the history uses.
 
@@ -430,6 +430,7 @@ def as_meant(
         operations: The operations to check.
         among: The whole history, if `operations` are only a part of it.
         keys: Whether the operations are known to name keys.  If False, this is inferred.
+        name: The name of the checker, which is needed only for one from another package.
 
     Returns:
         The specification and the operations to check.
@@ -443,8 +444,9 @@ def as_meant(
         operations = asked_by_key(paired(operations), specification.initial)
     elif isinstance(specification, KeyValue):
         operations = keyless(operations)
-    asking = next((ASKING.get(name) for name, model in MODELS.items() if isinstance(specification, type(model))), None)
-    by_key = asking is not None and (keys or keyed(operations, asking, guarded(specification, operations).initial))
+    base = next((each for each, model in MODELS.items() if isinstance(specification, type(model))), "")
+    asking = (keyless_functions(name) if is_user_model(name) else None) or keyless_functions(base)
+    by_key = bool(asking) and (keys or keyed(operations, asking, guarded(specification, operations).initial))
     if isinstance(specification, OWNED):
         operations = owned_by_process(operations, among, keyed=by_key)
     elif type(specification) is Set and "read" in (called := {one.function for one in operations}) and called <= {"add", "read"}:

@@ -10,10 +10,11 @@ import traceback
 from pathlib import Path
 
 from ..explore.user_modules import module_of
+from ..properties.registry import is_installed
 from ..properties.specification import Specification
 from .catalog import UnknownModelError
 
-__all__ = ["is_reference", "own_model"]
+__all__ = ["is_reference", "is_user_model", "own_model"]
 
 _BASE = "killpoint.properties.Specification"
 
@@ -21,6 +22,11 @@ _BASE = "killpoint.properties.Specification"
 def is_reference(name: str) -> bool:
     """Return True if `name` refers to a file or module instead of a registered model."""
     return ":" in name or name.endswith(".py")
+
+
+def is_user_model(name: str) -> bool:
+    """Return True if the named model is not Killpoint's code: a reference, or a checker from another package."""
+    return is_reference(name) or is_installed(name)
 
 
 def own_model(reference: str) -> Specification:
@@ -31,7 +37,7 @@ def own_model(reference: str) -> Specification:
     """
     place, _, name = reference.rpartition(":")
     if not place or not name:
-        raise UnknownModelError(f"{reference!r} says no name: a specification of your own is file.py:Name or package.module:Name")
+        raise UnknownModelError(f"{reference!r} does not name a class: give your specification as file.py:Name or package.module:Name")
     try:
         module = module_of(place)
     except Exception as error:  # a module may raise anything while it is imported
@@ -49,11 +55,11 @@ def own_model(reference: str) -> Specification:
         except Exception as error:
             needs = f"{name}() fails"
             if isinstance(error, TypeError) and _user_frame(error, place) is None:
-                needs = f"{name} needs arguments: give one that is made a name, such as `mine = {name}(...)`, and name that"
+                needs = f"{name} needs arguments: create an instance, such as `mine = {name}(...)`, and name that instead"
             raise UnknownModelError(f"the model {reference!r}: {needs}: {_describe_error(error, place)}") from error
     missing = [each for each in ("initial", "step") if not _has(found, each)]
     if missing:
-        what = f"{name} is no specification, as it has no {' and no '.join(missing)}"
+        what = f"{name} is not a specification, because it has no {' and no '.join(missing)}"
         advice = f"derive it from {_BASE}"
         if _is_specification(found):
             advice = f"define {'them' if len(missing) > 1 else 'it'} in the class"

@@ -9,15 +9,18 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Sequence
 
-from ..checking import Question, examine, fitting, is_reference, models, none_fits
+from ..checking import Question, examine, fitting, models, none_fits
 from ..checking.limits import GRACE, Limits, available_megabytes
+from ..checking.user_models import is_user_model
 from ..properties._support.interruption import Interrupted
 from ..properties.readers import ReadError, read_history
+from ..properties.registry import INSTALLED
 from ..properties.verdict import Status, Verdict
 from ..report.verdicts import verdict_lines
 from .arguments import VALID, UsageError
 from .child import in_child
 from .console import as_plain, code_of, print_json, refuse_unwritable, show, telling
+from .plugins import load_and_warn
 from .read_progress import Reading
 from .stdin import on_disk
 
@@ -27,6 +30,7 @@ __all__ = ["run"]
 def run(options: Namespace) -> int:
     """Check one file, or list the models."""
     if options.list:
+        load_and_warn(INSTALLED)
         described = models()
         if options.json:
             print_json(described)
@@ -75,7 +79,7 @@ def _suggest_models(options: Namespace) -> str:
 
 def _check_file(model: str, options: Namespace) -> Verdict:
     """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
-    if not any(is_reference(name) for name in options.model):
+    if not any(is_user_model(name.strip()) for name in model.split(",")):
         return _within_limits(model, options)
     verdict = in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
     if verdict is None:

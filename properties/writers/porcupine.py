@@ -89,7 +89,7 @@ def _lines(history: History, left_out: set[int], line: Callable[[Operation, int,
             operation = history.operation(event.operation)
             written = line(operation, numbers[event.process], kind).encode() + b"\n"
             if len(written) >= LONGEST_LINE:
-                raise _unsupported_error(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
+                raise _export_error(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
             yield written
         elif isinstance(event, Incident) and line is _log_line and " " not in event.kind:
             yield f"INFO  jepsen.util - :nemesis\t:info\t:{event.kind}\tnil\n".encode()
@@ -99,7 +99,7 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
     function, argument = operation.function, operation.argument
     if function == "cas":
         if not isinstance(argument, tuple) or len(argument) != 2:
-            raise _unsupported_error(operation, "the argument of a cas is a pair")
+            raise _export_error(operation, "the argument of a cas is a pair")
         value = f"[{_natural(operation, argument[0])} {_natural(operation, argument[1])}]"
     elif function == "write":
         value = _natural(operation, argument)
@@ -112,7 +112,7 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
 def _natural(operation: Operation, value: Value) -> str:
     if type(value) is not int or not 0 <= value <= GREATEST:
         keys = " (of a history of several keys it takes one log per key)" if isinstance(value, tuple) else ""
-        raise _unsupported_error(operation, f"{render(value)} is none of the natural numbers of 63 bits that its registers hold{keys}")
+        raise _export_error(operation, f"{render(value)} is none of the natural numbers of 63 bits that its registers hold{keys}")
     return str(value)
 
 
@@ -123,13 +123,13 @@ def _store_line(operation: Operation, process: int, kind: str) -> str:
     elif isinstance(argument, tuple) and len(argument) == 2:
         key, value = argument[0], _text(operation, argument[1])
     else:
-        raise _unsupported_error(operation, "the argument is no pair of key and value")
+        raise _export_error(operation, "the argument is no pair of key and value")
     return f"{{:process {process}, :type :{kind}, :f :{operation.function}, :key {_text(operation, key)}, :value {value}}}"
 
 
 def _text(operation: Operation, value: Value) -> str:
     if not isinstance(value, str) or UNWRITABLE.search(value):
-        raise _unsupported_error(operation, f"{render(value)} is none of the plain texts that its stores hold")
+        raise _export_error(operation, f"{render(value)} is none of the plain texts that its stores hold")
     return f'"{value}"'
 
 
@@ -137,5 +137,5 @@ def _one_line(error: str) -> str:
     return UNWRITABLE.sub(" ", error).strip()[:LONGEST_ERROR]
 
 
-def _unsupported_error(operation: Operation, why: str) -> ExportError:
+def _export_error(operation: Operation, why: str) -> ExportError:
     return ExportError(f"Porcupine's format cannot hold operation {operation.id}, {operation.describe()}: {why}")
