@@ -18,28 +18,13 @@ from typing import NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from ...history import Operation
-from ...models.counter import Counter
 from ...models.independent import Independent, operations_by_key
-from ...models.kv import KeyValue
-from ...models.queues import FifoQueue, PriorityQueue, Stack
-from ...models.registers import CasRegister, MultiRegister, Register
-from ...models.sets import GrowSet, Set
-from ...models.unordered_queue import UnorderedQueue
-from ...models.versioned_register import VersionedRegister
+from ...models.registers import CasRegister, Register
+from ...registry import BUILT_IN
 from ...specification import Specification, overridden
 from ..compiled.loader import load
 from ..search import Deepest
 from . import cas_register as cas_checker
-from . import counter as counter_checker
-from . import fifo_queue as fifo_checker
-from . import grow_set as grow_set_checker
-from . import kv as kv_checker
-from . import multi_register as multi_register_checker
-from . import priority_queue as priority_checker
-from . import sets
-from . import stack as stack_checker
-from . import unordered_queue as unordered_checker
-from . import versioned_register as versioned_checker
 from .register import conflict as zones_conflict
 from .result import NONE, Conflict
 from .unwritten_values import unheard
@@ -58,26 +43,18 @@ class Method(NamedTuple):
     sweeps: bool = False
 
 
-def _check_register(specification: Register | CasRegister, operations: Sequence[Operation]) -> Conflict | None:
+def decide_register(specification: Register | CasRegister, operations: Sequence[Operation]) -> Conflict | None:
+    """Check a register by zones, and a compare-and-set register by chains if zones cannot decide."""
     found = zones_conflict(specification, operations)
     if found is None and isinstance(specification, CasRegister):
         return cas_checker.conflict(specification, operations)
     return found
 
 
-METHODS = (
-    Method(Register, "by zones", _check_register),
-    Method(CasRegister, "by zones", _check_register),
-    Method(FifoQueue, "by pairs of enqueue and dequeue", fifo_checker.conflict),
-    Method(UnorderedQueue, "by the three patterns of a queue without order", unordered_checker.conflict),
-    Method(Stack, "by taking away outermost values", stack_checker.conflict, sweeps=True),
-    Method(PriorityQueue, "by priorities", priority_checker.conflict, sweeps=True),
-    Method(Set, "by the life of each element", sets.conflict),
-    Method(GrowSet, "by the chain of reads", grow_set_checker.conflict),
-    Method(Counter, "by counting", counter_checker.conflict),
-    Method(KeyValue, "by the chains of values", kv_checker.conflict),
-    Method(MultiRegister, "by values that nobody wrote", multi_register_checker.conflict),
-    Method(VersionedRegister, "by versions", versioned_checker.conflict),
+METHODS = tuple(
+    Method(type(checker.instance), fast.method, fast.load(), fast.compiled)
+    for checker in BUILT_IN.values()
+    if (fast := checker.specialized) is not None
 )
 
 MANY = 200_000
