@@ -33,6 +33,7 @@ import msgspec
 from ..properties._support.atomic_write import write_whole
 from ..properties.history import Value
 from .fault import Fault
+from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from .schedule_validation import strangers
@@ -320,7 +321,7 @@ class _Decoder:
     def _actions(self, document: dict[str, object]) -> tuple[Action, ...]:
         actions: list[Action] = []
         for place, item in enumerate(self._field(document, "actions", list, [])):
-            if self._strange and isinstance(item, dict) and isinstance(item.get("fault"), str) and item["fault"] not in Fault.registry:
+            if self._strange and isinstance(item, dict) and isinstance(item.get("fault"), str) and _is_unknown_kind(item["fault"]):
                 continue
             try:
                 action = self._action(item)
@@ -345,7 +346,7 @@ class _Decoder:
             return msgspec.structs.replace(call, arguments=arguments)
         fields = dict(item)
         name = fields.pop("fault")
-        kind = Fault.registry.get(name) if isinstance(name, str) else None
+        kind = find_kind(name) if isinstance(name, str) else None
         if kind is None:
             raise ValueError(f"unknown fault {str(name)[:40]!r}; known are {', '.join(sorted(Fault.registry))}")
         at = msgspec.convert(fields.pop("at", None), float)
@@ -434,3 +435,7 @@ def _positions(text: str) -> dict[tuple[str, int], int]:
     except (ValueError, IndexError, RecursionError):
         pass
     return found
+
+
+def _is_unknown_kind(name: str) -> bool:
+    return name not in Fault.registry and name not in INSTALLED.names()

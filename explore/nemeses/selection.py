@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from ...sim.scenario import Scenario, ScenarioError
 from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, when, with_background, with_rewrites
 from .default import DEFAULT, DEFAULT_MAIN
+from .installed import INSTALLED, installed_nemeses
 from .key_theft import key_theft
 from .poisson import poisson
 
@@ -63,9 +64,11 @@ def _contains(outer: NemesisLike, inner: Nemesis) -> bool:
 def _look_up(scenario: type[Scenario], names: str) -> list[Nemesis]:
     known = available(scenario)
     wanted = [name.strip().replace("_", "-") for name in names.split(",")]
+    known |= installed_nemeses([name for name in wanted if name not in known])
     for name in wanted:
         if name not in known:
-            near = get_close_matches(name, known, n=1)
-            hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(known)}"
+            names_known = [*known, *INSTALLED.names()]
+            near = get_close_matches(name, names_known, n=1)
+            hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(dict.fromkeys(names_known))}"
             raise ScenarioError(f"{scenario.label()} has no nemesis {name!r}; {hint}")
     return [known[name] for name in dict.fromkeys(wanted)]

@@ -10,8 +10,10 @@ import msgspec
 
 from ..sim import faults
 from ..sim.fault import Fault
+from ..sim.faults.installed import INSTALLED
 from .arguments import VALID, UsageError
 from .console import print_json, show
+from .plugins import load_and_warn
 from .scenarios import about
 
 __all__ = ["run"]
@@ -20,6 +22,7 @@ __all__ = ["run"]
 def run(options: Namespace) -> int:
     """List all fault kinds, or describe one."""
     kinds = {name: kind for name, kind in sorted(Fault.registry.items()) if kind.__module__.startswith(faults.__package__ or "")}
+    kinds |= load_and_warn(INSTALLED)
     if options.kind is not None:
         if options.kind not in kinds:
             near = difflib.get_close_matches(options.kind, kinds, n=1)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.generate import check_nemesis
+from ..explore.nemeses.installed import INSTALLED
 from ..explore.nemeses.selection import available
 from ..report.formatting import clean
 from ..report.verdicts import columns
 from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show
+from .plugins import load_and_warn
 from .scenarios import sound_scenario
 
 __all__ = ["run"]
@@ -20,6 +22,7 @@ def run(options: Namespace) -> int:
     """List the nemeses.  With a scenario, include its own and mark those that do not apply."""
     scenario = None if options.scenario is None else sound_scenario(options.scenario, None)
     nemeses = available(scenario)
+    nemeses |= {name: each for name, each in load_and_warn(INSTALLED).items() if name not in nemeses}
     refusals = {name: "" if scenario is None else _refusal(scenario, name) for name in nemeses}
     if options.json:
         applies = {name: {} if scenario is None else {"applies": not refusal} for name, refusal in refusals.items()}

@@ -43,6 +43,7 @@ from .disk import (
     slow_disks,
     truncated_files,
 )
+from .installed import INSTALLED, installed_mix
 from .membership import AddHost, RemoveHost, RollingRestart, additions, reconfigurations, removals, rolling_restarts
 from .packet import (
     Corrupt,
@@ -260,8 +261,9 @@ def chosen(names: str, cast: Cast) -> FaultMix:
     if names == "all":
         return mix
     wanted = [name.strip() for name in names.split(",")]
+    mix |= installed_mix([name for name in wanted if name not in mix.names()])
     for name in wanted:
         if name not in mix.names():
-            there_are = ", ".join(dict.fromkeys(mix.names()))
+            there_are = ", ".join(dict.fromkeys([*mix.names(), *INSTALLED.names()]))
             raise FaultError(f"no faults of the kind {name!r} can be drawn for this scenario; there are all, {there_are}")
     return FaultMix([kind for kind in mix if kind[0] in wanted])

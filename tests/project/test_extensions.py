@@ -1,0 +1,112 @@
+"""Another package can add a checker, a fault kind, a nemesis and a scenario, as docs/how-to/extend.md shows."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+import tomllib
+
+import pytest
+from project_files import ROOT
+
+from killpoint import Recorder, check
+from killpoint.checking import UnknownModelError, models
+from killpoint.explore.catalog import find_scenario, with_faults
+from killpoint.explore.nemeses.selection import select
+from killpoint.properties.registry import BUILT_IN
+from killpoint.sim.fault import FaultError
+from killpoint.sim.scenario import ScenarioError
+
+PAGE = (ROOT / "docs/how-to/extend.md").read_text(encoding="utf-8")
+BROKEN = {"broken": "acme_missing:Thing", "unsuitable": "math:pi"}
+
+
+def blocks(language):
+    return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
+
+
+def install(folder, groups):
+    """Create the metadata of an installed package that has these entry points."""
+    info = folder / "acme-1.0.dist-info"
+    info.mkdir()
+    (info / "METADATA").write_text("Metadata-Version: 2.1\nName: acme\nVersion: 1.0\n")
+    sections = [f"[{group}]\n" + "".join(f"{name} = {value}\n" for name, value in points.items()) for group, points in groups.items()]
+    (info / "entry_points.txt").write_text("".join(sections))
+
+
+@pytest.fixture
+def shell(tmp_path):
+    """Install the page's package, plus broken entry points in each group, and return a function that runs a command."""
+    for block in blocks("python"):
+        (tmp_path / re.match(r"# (\w+\.py)\n", block)[1]).write_text(block)
+    (tmp_path / "auction.jsonl").write_text(blocks("json")[0])
+    groups = tomllib.loads(blocks("toml")[0])["project"]["entry-points"]
+    install(tmp_path, {group: points | BROKEN for group, points in groups.items()})
+
+    def run(line):
+        path = os.pathsep.join(filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")]))
+        command = [sys.executable, "-m", *shlex.split(line)]
+        return subprocess.run(command, cwd=tmp_path, env=os.environ | {"PYTHONPATH": path}, capture_output=True, text=True, check=False)
+
+    return run
+
+
+@pytest.mark.parametrize("session", "".join(blocks("console")).split("$ ")[1:], ids=lambda session: session.splitlines()[0])
+def test_each_command_of_the_page_prints_what_it_shows(shell, session, tmp_path):
+    command, shown = session.splitlines()
+    done = shell(command)
+    assert shown in done.stdout, done.stderr
+    assert "Traceback" not in done.stderr
+    assert done.returncode == int("explore" in command or command.endswith("--model highest"))
+    if command in ("killpoint faults", "killpoint nemeses", "killpoint check --list"):
+        assert [line.split("'")[1] for line in done.stderr.splitlines()] == list(BROKEN)
+    if "--faults" in command:
+        (saved,) = (path for path in tmp_path.rglob("*.json") if '"reboot"' in path.read_text())
+        replayed = shell(f"killpoint replay {shlex.quote(str(saved))}")
+        assert (replayed.returncode, shown in replayed.stdout) == (1, True), replayed.stderr
+
+
+def test_naming_a_broken_entry_point_raises_one_sentence(tmp_path, monkeypatch):
+    install(tmp_path, dict.fromkeys(("killpoint.checkers", "killpoint.faults", "killpoint.nemeses"), BROKEN))
+    monkeypatch.syspath_prepend(tmp_path)
+    scenario = find_scenario("civictrust")
+    for name in BROKEN:
+        message = rf"^the entry point '{name}' in killpoint\.\w+ \(\S+\) cannot be used: [^\n]+$"
+        with pytest.raises(UnknownModelError, match=message):
+            check(Recorder(), name)
+        with pytest.raises(FaultError, match=message):
+            with_faults(scenario, name)
+        with pytest.raises(ScenarioError, match=message):
+            select(scenario, name)
+
+
+def test_an_installed_checker_can_split_by_key_but_cannot_replace_a_built_in_one(tmp_path, monkeypatch):
+    source = next(block for block in blocks("python") if "class Highest" in block)
+    entry = 'from killpoint.properties.registry import Checker\nkeyed = Checker("highest", Highest, keyless=["best"])\n'
+    (tmp_path / "acme_keyed.py").write_text(source + entry)
+    install(tmp_path, {"killpoint.checkers": {"highest": "acme_keyed:keyed", "register": "acme_keyed:keyed"}})
+    monkeypatch.syspath_prepend(tmp_path)
+    assert list(models()) == [*BUILT_IN, "highest"]
+    assert "auction" not in models()["register"]
+    for best, status in ((5, "valid"), (9, "invalid")):
+        log = Recorder()
+        for key, offer in (("a", 5), ("b", 9)):
+            with log.call(1, "offer", (key, offer)):
+                pass
+        with log.call(1, "best", ("a", None)) as attempt:
+            attempt.result = ("a", best)
+        assert check(log, "highest").status.value == status
+
+
+def test_every_built_in_checker_has_a_one_line_description():
+    assert [name for name, checker in BUILT_IN.items() if not 20 < len(checker.description) < 200] == []
+
+
+def test_the_registry_is_lazy_and_built_in_names_need_no_scan_of_packages():
+    code = (
+        "import sys, killpoint.properties.registry as registry; assert 'killpoint.properties.models.queues' not in sys.modules;"
+        "from killpoint.checking import Question; Question.of('register,bank');"
+        "from killpoint.properties._support.plugins import _scan; assert not _scan.cache_info().misses"
+    )
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
