@@ -1,8 +1,7 @@
-"""Readers of recorded histories: text logs of Jepsen's, EDN, JSON, tables, and our own JSON Lines, packed or not.
+"""Read recorded histories: Jepsen text logs, EDN, JSON, CSV and Killpoint's JSON Lines, optionally compressed.
 
-`read_history` looks at the first kilobytes of a file, decides what it is, and reads it as a stream; something that is none of
-these fails there, however large it is.  Whatever is wrong with a file, the error is a `ReadError`: one sentence with the file and
-the line.
+`read_history` detects the format from the first 64 kB and then streams the file, so a file in no known format fails early.  Every problem
+with a file is a `ReadError` that names the file and, if possible, the line.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""A history that was read: kept in columns, and made into events and operations only when somebody asks for them.
+"""Store a history in columns, and build its events and operations only on demand.
 
-Checkers look at operations, pictures at events, nobody at both; and a recorded history may be long.  An event is an object of 150
-bytes and its numbers; in columns it is 17 bytes.  So ten million lines take about a quarter of what their events would, while they
-are read, and nothing is built for whom does not look.  Whoever fills the columns has checked that they make a history.
+Checkers need operations and diagrams need events, so most callers use only one of the two.  An event takes 17 bytes in columns and at least
+150 as an object, which cuts the memory for reading a long file to about a quarter.  The code that fills the columns is responsible for
+validating the history.
 """
 
 from __future__ import annotations
@@ -20,19 +20,21 @@ from ..history import Complete, Event, History, Incident, Invoke, Observe, Opera
 __all__ = ["FAIL", "INFO", "INVOKE", "OK", "OTHER", "Columns", "Recorded"]
 
 INVOKE, OK, FAIL, INFO, OTHER = range(5)
-"""What an event is: an invocation, how an operation ended, or neither."""
+"""The kinds of event: an invocation, the three outcomes, and any other event."""
 
 BEGINNINGS, ENDINGS = (bytes(kind in chosen for kind in range(256)) for chosen in ((INVOKE,), (OK, FAIL, INFO)))
-"""Tables for `translate`: which kinds of events begin an operation, and which end one."""
+"""Tables for `bytes.translate` that mark invocations and completions."""
 
 OUTCOMES = (None, Outcome.OK, Outcome.FAIL, Outcome.INFO)
 
 
 @dataclass
 class Columns:
-    """One row per event: its kind, its slot, its time in `unit`s per second, and its index where that is not its place.
+    """The columns of a history.
 
-    The slot is the place of its operation in the columns of operations, or its place among the `others`.
+    `kinds`, `slots`, `times` and `indices` have one row per event.  A slot is an index into the per-operation columns (`processes` to
+    `numbers`), or into `others` for an event of kind `OTHER`.  `unit` is the number of time units per second.  `indices` and `numbers` are
+    None if events and operations are numbered by position.
     """
 
     unit: float = 1.0
@@ -52,7 +54,7 @@ class Columns:
 
 
 class Recorded(History):
-    """The history in some columns, which must not change any more."""
+    """A `History` backed by `Columns`, which must not be modified afterwards."""
 
     def __init__(self, columns: Columns) -> None:
         self._columns = columns
@@ -60,15 +62,15 @@ class Recorded(History):
         self.invoked = columns.invoked
 
     @cached_property
-    def _events(self) -> tuple[Event, ...]:  # type: ignore[override]  # made when it is asked for
+    def _events(self) -> tuple[Event, ...]:  # type: ignore[override]  # built on first use
         return tuple(self)
 
     @cached_property
-    def _operations(self) -> tuple[Operation, ...]:  # type: ignore[override]  # likewise
-        return tuple(self._operate())
+    def _operations(self) -> tuple[Operation, ...]:  # type: ignore[override]  # built on first use
+        return tuple(self._build_operations())
 
     def places(self, ids: Iterable[int]) -> dict[int, int]:
-        """As there: without numbers of their own, operations are numbered as the file has them."""
+        """Map operation ids to their positions in the file.  The two are equal unless the file has its own operation ids."""
         if self._columns.numbers is None or not self.invoked:
             return {one: one for one in ids}
         return super().places(ids)
@@ -100,8 +102,8 @@ class Recorded(History):
                 result, error = columns.results[slot], columns.errors.get(slot)
                 yield Complete(index, time / unit, process, number, outcome, result, error)
 
-    def _operate(self) -> Iterator[Operation]:
-        """The operations, made of whole columns: one by one would take twice as long."""
+    def _build_operations(self) -> Iterator[Operation]:
+        """Build the operations column by column, which is twice as fast as row by row."""
         columns = self._columns
         indices, numbers, errors = columns.indices, columns.numbers, columns.errors
         seconds: list[float | None] = [*map(truediv, columns.times, repeat(columns.unit))]
@@ -109,27 +111,27 @@ class Recorded(History):
         begun = [*compress(count(), beginnings)]
         in_order = all(map(eq, compress(columns.slots, beginnings), count()))
         if not in_order:
-            # Within an instant invocations change places.
+            # `close_intervals` may have reordered events that have the same timestamp.
             for slot, row in zip(compress(columns.slots, beginnings), [*begun], strict=True):
                 begun[slot] = row
-        # What never ended does so in a row behind all others, as `info` and at no time.
+        # Open operations point to an extra last row, which has the outcome `info` and no time.
         ended = [len(seconds)] * len(begun)
         kinds = [*columns.kinds, INFO]
         seconds.append(None)
         endings = columns.kinds.translate(ENDINGS)
         for slot, row in zip(compress(columns.slots, endings), compress(count(), endings), strict=True):
             ended[slot] = row
-        ways = bytes(map(kinds.__getitem__, ended))
+        outcomes = bytes(map(kinds.__getitem__, ended))
         completed: Iterable[int | None] = ended if indices is None else map([*indices, 0].__getitem__, ended)
-        if INFO in ways:
-            completed = (None if way == INFO else index for way, index in zip(ways, completed, strict=True))
+        if INFO in outcomes:
+            completed = (None if way == INFO else index for way, index in zip(outcomes, completed, strict=True))
         operations = map(
             Operation,
             range(len(begun)) if numbers is None else numbers,
             columns.processes,
             columns.functions,
             columns.arguments,
-            map(OUTCOMES.__getitem__, ways),
+            map(OUTCOMES.__getitem__, outcomes),
             columns.results,
             map(errors.get, range(len(begun))) if errors else repeat(None),
             begun if indices is None else map(indices.__getitem__, begun),

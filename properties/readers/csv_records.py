@@ -1,15 +1,18 @@
-"""Histories in tables, as spreadsheets and data frames write them: a header with the names of the fields, then a row for each record.
+"""Read histories from CSV tables, which have a header of field names and one row per record::
 
     process,type,f,value,time
     0,invoke,write,3,10
 
-The names are those that fields have in JSON, for events and for whole operations; commas, semicolons or tabs separate them.  Lines above
-the header are left out.
+The field names are those of the JSON formats.  The separator is a comma, semicolon, tab or `|`.  Lines above the header are skipped.
 
-A cell has no type.  What JSON or EDN has for a value is that value (`3`, `true`, `[1,2]`, `[3 4]`, `"3"` with its quotes), an empty cell
-is nothing, and all else is a text.  A number that is not written as numbers are, `007` or `1.10`, is a text too: so two cells that differ
-never become one value, but for `3` and `3.0`, which data frames make of the same number.  Words with which programs say that there is
-nothing, such as `None`, may be texts as well, so they are refused.
+Cells have no types, so they are parsed by these rules:
+
+- An empty cell, `nil` and `null` are None.
+- A JSON or EDN value (`3`, `true`, `[1,2]`, `[3 4]`, `"3"`) is that value.
+- A number in a non-canonical form (`007`, `1.10`) stays a string, so that it differs from `7` or `1.1`.  `3` and `3.0` are equal, because
+  data frames write both for one number.
+- Words such as `None` or `NaN` are rejected, because they could be strings or missing values.
+- Anything else is a string.
 """
 
 from __future__ import annotations
@@ -36,20 +39,20 @@ __all__ = ["Header", "find_header", "read_table"]
 SEPARATORS = ",;\t|"
 LONGEST_LINE = 1 << 24
 MOST_ABOVE = 20
-"""Lines that may stand above the header."""
+"""The number of lines in which to look for the header."""
 
 WORDS = frozenset({"process", "f", "type"})
-"""Roles whose cells are words, whatever they look like."""
+"""Roles whose cells are always strings."""
 
-NOTHING = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", "undefined"})
-"""What programs write where there is nothing, but for `nil` and `null`, which EDN and JSON have."""
+MISSING_WORDS = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", "undefined"})
+"""Words that may mean a missing value.  Exactly `nil` and `null` are accepted before this set is consulted."""
 
 LONGEST_NUMBER = 1000
 NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
 
 
 class Header(NamedTuple):
-    """How a table begins: the line with the names, from 0, what separates them, and the names."""
+    """A table's header: its zero-based line number, the separator, and the column names."""
 
     line: int
     separator: str
@@ -57,7 +60,7 @@ class Header(NamedTuple):
 
 
 def find_header(head: bytes) -> Header | None:
-    """The header in the first lines of a file; None if this is no table of operations."""
+    """Return the header in the first lines of a file, or None if the file is not a table of operations."""
     for number, line in enumerate(head.decode(errors="replace").splitlines()[:MOST_ABOVE]):
         for separator in SEPARATORS:
             names = tuple(name.strip() for name in next(csv.reader([line], delimiter=separator, skipinitialspace=True), []))
@@ -68,7 +71,7 @@ def find_header(head: bytes) -> Header | None:
 
 
 class Table:
-    """The rows under a header, as maps; `first` is the one that was read already."""
+    """An iterator over the rows of a table, as dictionaries.  `first` holds the first row, which is read ahead."""
 
     def __init__(self, file: BinaryIO, header: Header, path: str) -> None:
         self._file = file
@@ -83,11 +86,11 @@ class Table:
 
     @property
     def line(self) -> int:
-        """Where the last row begins."""
+        """The line on which the last row read begins."""
         return self._line
 
     def error(self, what: str) -> ReadError:
-        """The error for something wrong with the last row."""
+        """Return a `ReadError` located at the last row read."""
         return ReadError(what, self._path, self._line)
 
     def _read(self) -> Iterator[dict[str, object]]:
@@ -107,7 +110,7 @@ class Table:
             if any(cell.strip() for cell in cells[len(names) :]):
                 raise self.error(f"this row has {len(cells)} cells, and the header {len(names)} names")
             try:
-                row = {name: _value(name, cell.strip()) for name, cell in zip(names, cells, strict=False) if name}
+                row = {name: _parse_cell(name, cell.strip()) for name, cell in zip(names, cells, strict=False) if name}
             except ValueError as wrong:
                 raise self.error(str(wrong)) from None
             yield row
@@ -122,17 +125,17 @@ class Table:
                 text = line.decode()
             except UnicodeDecodeError:
                 raise ReadError("this is not UTF-8 text", self._path, number) from None
-            # What stands above the header may have quotes without an end.
+            # Blank out the lines above the header, because they may have unbalanced quotes.
             yield text if number > self._header.line else "\n"
 
 
 def read_table(
     file: BinaryIO, header: Header, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
 ) -> History:
-    """The history in a table that has this `header`, whose `ignored` fields mean nothing.
+    """Read a history from a table.  See `read_history` for `gaps` and `ignored`, and `Recording` for `halt`.
 
     Raises:
-        ReadError: a row is no operation, or cannot follow those before it.
+        ReadError: A row is not an operation, or is inconsistent with earlier rows.
     """
     table = Table(file, header, path)
     if are_spans(table.first):
@@ -141,17 +144,17 @@ def read_table(
 
 
 @lru_cache(1 << 14)
-def _value(name: str, cell: str) -> object:
-    """What a cell under this name says.
+def _parse_cell(name: str, cell: str) -> object:
+    """Parse a cell of the named column.
 
     Raises:
-        ValueError: it may be a text, or nothing.
+        ValueError: The cell could be either a string or a missing value.
     """
     if cell in ("", "nil", "null"):
         return None
     if role_of(name)[0] in WORDS:
         return cell.removeprefix(":")
-    if cell.lower() in NOTHING:
+    if cell.lower() in MISSING_WORDS:
         what = f"{name} is {cell}, which may be a text or nothing"
         raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
     if cell.lower() in ("true", "false"):

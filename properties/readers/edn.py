@@ -1,25 +1,24 @@
-"""A streaming reader of EDN (https://github.com/edn-format/edn), for the part of it that histories are written in.
+"""A streaming parser for the subset of EDN (https://github.com/edn-format/edn) that histories use.
 
-A file is either a sequence of forms or one vector (or list) of them; both give their elements one by one, so that a history of
-any length is read in constant memory.  Values become ours:
+A file is a sequence of forms, or one vector or list of them.  Either way the parser yields one element at a time, in constant memory.
+Values are converted as follows:
 
 =========================  =====================================
 nil, true, false           None, True, False
 integers, floats           int, float
-ratios, decimals (`1.1M`)  int or float where that is exact, else Fraction
+ratios, decimals (`1.1M`)  int or float if exact, else Fraction
 strings, characters        str
 keywords, symbols          str, without the colon
 vectors, lists             tuple
-sets                       tuple: whole numbers in their order, then all else, sorted by representation
-maps                       tuple of (key, value), sorted by representation; an element itself: a dict
-tagged values              the value, without its tag; bytes for our own `#killpoint/bytes "00ff"`
-metadata (`^{...}`)        nothing, as what is discarded
+sets                       tuple: sorted integers, then the rest sorted by `repr`
+maps                       tuple of (key, value) sorted by `repr`, or a dict at the top level
+tagged values              the value without its tag, or bytes for `#killpoint/bytes "00ff"`
+metadata (`^{...}`)        discarded
 =========================  =====================================
 
-Tokens are found by one regular expression over blocks of text, which is what makes it fast (about a microsecond per token); line
-numbers are only counted when an error needs one.  Nesting, the length of a token and the size of a number are bounded.
-`edn_format` is the oracle in the tests.  What EDN leaves open is refused where it could be misread: a key that stands in a map
-twice, a number that begins with 0.
+One regular expression tokenizes a whole block, at about a microsecond per token.  Line numbers are computed only for errors.  Nesting
+depth, token length and number size are limited.  Ambiguous input is rejected: duplicate map keys and numbers with a leading zero.  The
+tests compare this parser with `edn_format`.
 """
 
 from __future__ import annotations
@@ -38,13 +37,13 @@ from .errors import ReadError
 __all__ = ["BYTES", "EdnReader", "Form", "Text", "as_value", "parse_values"]
 
 Form: TypeAlias = "Value | dict[Value, Value]"
-"""An element of the file: a dict if it is a map, else a value."""
+"""A top-level element: a dict for a map, otherwise a value."""
 
 Block: TypeAlias = tuple[str, int]
-"""A block of text, and the line on which it begins."""
+"""A block of text and the number of its first line."""
 
 Open: TypeAlias = tuple[str, list[Value], Block, int]
-"""A bracket, what is in it so far, and where it was opened: in which block, and at which of its tokens."""
+"""An open bracket, its items so far, and the block and token index at which it was opened."""
 
 BLOCK = 1 << 18
 LONGEST_TOKEN = 1 << 22
@@ -53,7 +52,7 @@ MOST_DIGITS = 1000
 CACHED_ATOMS, LONGEST_CACHED = 4096, 64
 
 _STRING = r'"[^"\\]*+(?>(?:\\.[^"\\]*+)*)'
-# An unterminated string runs to the end of the block.  A character is a backslash and one more, whatever it is.
+# An unterminated string extends to the end of the block.  A character literal starts with a backslash and any character.
 TOKEN = re.compile(
     rf';[^\n]*|{_STRING}(?:"|\\?\Z)|#[_{{]|[\[\](){{}}]|\\.[^\s,;"()\[\]{{}}]*|\\\Z|[^\s,;"()\[\]{{}}]+',
     re.DOTALL,
@@ -80,18 +79,19 @@ LARGEST_EXPONENT = 400
 
 
 class Text(Protocol):
-    """Whatever gives bytes of UTF-8 text, b"" at the end."""
+    """A source of UTF-8 bytes."""
 
     def read(self, size: int, /) -> bytes:
-        """The next bytes, about as many as that."""
+        """Return about `size` bytes, or b"" at the end."""
 
 
 class EdnReader:
-    """Elements of an EDN file, one by one: iterate over it.  `line` is where the reader stands, for errors.
-    Without `spread` a vector at the top is one element.
+    """An iterator over the elements of an EDN file.
+
+    With `spread`, it yields the items of a top-level vector instead of the vector itself.
 
     Raises:
-        ReadError: while iterating; the text is no EDN, ends too early, or is no UTF-8.
+        ReadError: During iteration, if the text is not valid EDN or UTF-8, or is truncated.
     """
 
     def __init__(self, file: Text, path: str, *, spread: bool = True) -> None:
@@ -110,22 +110,22 @@ class EdnReader:
 
     @property
     def line(self) -> int:
-        """The line of the token that was read last.  Costs a scan of the current block."""
+        """The line of the last token read.  Computing it scans the current block."""
         return _line((self._block, self._lines_before), self._at)
 
     @property
     def idle(self) -> bool:
-        """True if the reader stands between two elements and has read nothing ahead, so that somebody else may take the next lines."""
+        """True if the reader is between elements and has buffered nothing, so that the fast path may consume the next lines."""
         return self._idle
 
     def pass_over(self, lines: int) -> None:
-        """Somebody else took this number of lines, with elements in them."""
+        """Advance the line count past `lines` lines that the fast path consumed."""
         self._began = True
         self._lines_before += self._block.count("\n") + lines
         self._block, self._tokens, self._at = "", [], 0
 
     def error(self, what: str) -> ReadError:
-        """The error for something wrong with the element that was read last."""
+        """Return a `ReadError` located at the last token read."""
         return ReadError(what, self._path, self.line)
 
     def __iter__(self) -> Iterator[Form]:
@@ -146,7 +146,7 @@ class EdnReader:
                     if token in CLOSERS:
                         if self._spread and not self._began and not prefixes and token in ("[", "("):
                             base = 1
-                        # What is discarded is no beginning: the vector behind it is still the first.
+                        # A discarded form does not count, so a vector after it is still the first form.
                         self._began = self._began or not prefixes
                         stack.append((token, [], block, at))
                         if len(stack) > DEEPEST:
@@ -185,7 +185,7 @@ class EdnReader:
                     stack[-1][1].append(as_value(value))
                 else:
                     self._at = at
-                    # A file that trickles in by lines has nothing more in this one, and nothing is open.
+                    # The element ends the block, and no token or tag is pending.
                     self._idle = at == final and not prefixes and not self._carried
                     yield value
                     self._idle = False
@@ -198,7 +198,7 @@ class EdnReader:
             raise self.error("the file ends after a tag: it seems to be truncated")
 
     def _next_block(self) -> bool:
-        """Take the next block; what may be the beginning of a longer token waits for the one after."""
+        """Tokenize the next block, and return False at the end of the file.  A token that may be incomplete is carried over."""
         self._lines_before += self._block.count("\n")
         carried, self._carried = self._carried, ""
         if len(carried) > LONGEST_TOKEN:
@@ -218,7 +218,7 @@ class EdnReader:
         if self._tokens and self._unfinished():
             last = self._tokens[-1]
             if data:
-                # Of a comment nothing but its beginning is needed, and a comment may be long.
+                # A comment may be long, so carry over only its first character.
                 self._carried = ";" if last[0] == ";" else last
                 self._block = self._block[: len(self._block) - len(last)]
                 self._tokens.pop()
@@ -227,7 +227,7 @@ class EdnReader:
         return bool(data or self._tokens)
 
     def _unfinished(self) -> bool:
-        """True if the last token touches the end of the block, and more text might make it longer."""
+        """Return True if the last token reaches the end of the block and may continue in the next."""
         last = self._tokens[-1]
         if last in BRACKETS or not self._block.endswith(last):
             return False
@@ -250,11 +250,11 @@ class EdnReader:
             raise self.error("a map has a key without a value")
         made = dict(zip(items[::2], items[1::2], strict=True))
         if len(made) < len(items) // 2:
-            self._refuse_twice(items[::2])
+            self._reject_duplicate_keys(items[::2])
         return made
 
-    def _refuse_twice(self, keys: list[Value]) -> None:
-        # To Python 1, 1.0 and true are equal, to EDN they are not; so only texts and keywords are sure to be the same.
+    def _reject_duplicate_keys(self, keys: list[Value]) -> None:
+        # 1, 1.0 and true are equal in Python but distinct in EDN, so only strings and keywords count as duplicates.
         seen: dict[str, None] = {}
         for key in keys:
             if isinstance(key, str):
@@ -284,19 +284,19 @@ class EdnReader:
 
 
 def _line(block: Block, at: int) -> int:
-    """The line of a token; that on which the block ends if it has no such token."""
+    """Return the line of token number `at`, or the block's last line if there is no such token."""
     text, before = block
     match = next(islice(TOKEN.finditer(text), at, None), None)
     return before + text.count("\n", 0, len(text) if match is None else match.start())
 
 
 def as_value(form: Form) -> Value:
-    """An element as it is inside of others: a map becomes pairs."""
+    """Convert a form to a nested value, in which a map is a sorted tuple of pairs."""
     return _sorted(form.items()) if isinstance(form, dict) else form
 
 
 def _sorted(items: Iterable[Value]) -> tuple[Value, ...]:
-    """EDN's sets and maps have no order; equal ones must become equal values.  Whole numbers come first, as numbers."""
+    """Sort the items of a set or map, so that equal collections become equal tuples.  Integers come first, in numeric order."""
     numbers, others = [], []
     for item in items:
         if type(item) is int:
@@ -307,10 +307,10 @@ def _sorted(items: Iterable[Value]) -> tuple[Value, ...]:
 
 
 def atom(token: str) -> Value:
-    """The value of a token that is no bracket.
+    """Parse a token that is not a bracket.
 
     Raises:
-        ValueError: it is not EDN; says what is wrong.
+        ValueError: The token is not valid EDN.
     """
     first = token[0]
     if first == '"':
@@ -338,7 +338,7 @@ def atom(token: str) -> Value:
 
 
 def _decimal(text: str, exponent: str | None) -> Value:
-    """A decimal is exact, so two that differ must not become the same float."""
+    """Parse a decimal.  Return a Fraction unless a float is exact, so that different decimals stay different."""
     if exponent is not None and abs(int(exponent[1:])) > LARGEST_EXPONENT:
         raise ValueError(f"the exponent of {_excerpt(text)} is beyond {LARGEST_EXPONENT}")
     exact, near = Fraction(text), float(text)
@@ -350,10 +350,10 @@ def _exact(ratio: Fraction) -> Value:
 
 
 def parse_values(text: str) -> list[Value]:
-    """The values in `text`, which is short (fields of a log line); at least one.
+    """Parse all EDN values in a short string, such as a field of a log line.
 
     Raises:
-        ValueError: it is not EDN; says what is wrong.
+        ValueError: The text is not valid EDN or contains no value.
     """
     try:
         values = [as_value(form) for form in EdnReader(io.BytesIO(text.encode()), "", spread=False)]

@@ -1,13 +1,12 @@
-"""A fast way to read EDN in which every operation has a line of its own, as recorders write it.
+"""A fast path for EDN files that have one operation per line.
 
-The keys of such lines come in very few orders.  So the order is learnt from a line, and made into one regular expression that takes
-all its fields apart at once.  What an expression takes is what the full reader would (`EdnReader`), to the value; it takes only what is
-plain (printable ASCII, atoms, vectors up to three deep) and leaves everything else, whatever is wrong included, to the full reader.
-Fields that nobody asks for are not looked into.  Its quantifiers are possessive, so a line costs time in proportion to its length,
-whatever stands in it.
+Such files use very few key orders.  Each order (a *shape*) is learned from one line and compiled into a regular expression that extracts
+all fields at once.  The expression accepts only plain lines: printable ASCII, atoms, and vectors up to three deep.  It yields the same
+values as `EdnReader`, which handles all other lines and reports all syntax errors.  Unused fields are not parsed.  Quantifiers are
+possessive, so matching takes linear time on any input.
 
-The same recorder also puts the same blanks between the same keys.  With these as they were in the first such line, another expression
-takes all lines of a block apart in one call (`rows`): about a microsecond per line, where tokens one by one take ten.
+A recorder also repeats its whitespace exactly.  `Shapes.rows` uses this to split a whole block in one call, at about one microsecond per
+line instead of ten.
 """
 
 from __future__ import annotations
@@ -27,13 +26,13 @@ from .rows import NO_ROWS, Rows, names, numbers, values
 
 __all__ = ["UNKNOWN", "Line", "Shapes", "plain_value"]
 
-# Inside of character classes: what is neither white space nor has a meaning of its own.
+# For use in character classes: the characters that are neither whitespace nor EDN syntax.
 _PLAIN = rb"!$-'*+\-./0-9:<=>?A-Z_a-z|"
 _BLANK = rb" \t,"
 _ATOM = rb"[" + _PLAIN + rb"]++"
 _STRING = rb'"[ !#-\[\]-~]*+"'
 _FLAT = rb"(?:[" + _PLAIN + _BLANK + rb"]++|" + _STRING + rb")"
-# Atomic groups, where `*+` would do: before 3.11.5, Python loses its place in a possessive group that fails half-way.
+# Use atomic groups instead of `*+`, because possessive groups that fail half-way are buggy before Python 3.11.5.
 _VECTOR = rb"\[(?>" + _FLAT + rb"*)\]"
 for _ in range(2):
     _VECTOR = rb"\[(?>(?:" + _FLAT + rb"|" + _VECTOR + rb")*)\]"
@@ -56,13 +55,13 @@ KEYS: dict[bytes, bytes] = {
     b"time": rb"(0|[1-9]\d{0,17}+)",
     b"index": rb"(0|[1-9]\d{0,17}+)",
 }
-"""The fields of an operation that are looked at, and what they look like where they are as usual."""
+"""The fields that are extracted, each with the pattern of a plain value."""
 
 KINDS = {b"invoke": INVOKE, b"ok": OK, b"fail": FAIL, b"info": INFO, None: OTHER}
 OURS = b"killpoint/"
 MOST_SHAPES = 16
 MOST_AT_ONCE = 4
-"""Shapes that are looked for in a block."""
+"""The most shapes in the expression that splits a whole block."""
 
 CACHED, LONGEST_CACHED = 1 << 14, 64
 UNKNOWN = object()
@@ -70,13 +69,17 @@ OPENS, CLOSES = "[", "]"
 
 
 Line = tuple[str, str, str, Value, Value, Value, int | None, int | None]
-"""The fields of an operation in the order of `KEYS`."""
+"""The fields of one operation, in the order of `KEYS`."""
 
 
 class Shape(NamedTuple):
-    """What lines with their keys in one order look like: alone, with any blanks; in a block, with those of the first, if they are alike.
+    """The compiled patterns for one order of keys.
 
-    `order` has the group of each of `KEYS`, of which there are `fields`, or that of a last, empty one.
+    Attributes:
+        line: Matches one line, with any whitespace.
+        block: The pattern with the exact whitespace of the first line seen, or None if that whitespace was irregular.
+        order: The group number of each of `KEYS`.  An absent key maps to a final empty group.
+        fields: How many of `KEYS` are present.
     """
 
     line: re.Pattern[bytes]
@@ -86,10 +89,10 @@ class Shape(NamedTuple):
 
 
 class Shapes:
-    """The orders of keys that were met so far, the latest first.  Fields that are `ignored` mean nothing."""
+    """The shapes seen so far, most recently used first.  `ignored` names the fields that the user declared irrelevant."""
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
-        self._bystanders = Bystanders(ignored)
+        self._unknown_fields = Bystanders(ignored)
         self._shapes: list[Shape] = []
         self._values: dict[bytes, Value] = {b"": None}
         self._names: dict[bytes, str] = {}
@@ -97,10 +100,10 @@ class Shapes:
         self._block: re.Pattern[bytes] | None = None
 
     def take(self, line: bytes) -> Line | None:
-        """The operation that is all of a line; None if the full reader has to look.
+        """Parse a line that holds exactly one operation.  Return None if it needs the full parser.
 
         Raises:
-            ValueError: a value is no EDN; says what is wrong.
+            ValueError: A value is not valid EDN.
         """
         taken = self._match(line)
         if taken is None:
@@ -121,7 +124,7 @@ class Shapes:
         )
 
     def _match(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
-        """The match with a shape, known or new, and which groups are which fields."""
+        """Match the line against a known or new shape.  Return the match and the shape's group order."""
         for place, shape in enumerate(self._shapes):
             match = shape.line.fullmatch(line)
             if match is not None:
@@ -131,14 +134,14 @@ class Shapes:
         return self._learn(line)
 
     def _learn(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
-        """Make a shape of a line, if it is plain."""
+        """Compile a new shape from a plain line, and return its match like `_match`."""
         if len(self._shapes) >= MOST_SHAPES or MAP.fullmatch(line) is None:
             return None
         keys = [key for key, _value in FIELD.findall(line[line.index(b"{") :])]
         if len({*keys}) < len(keys) or any(key.startswith(OURS) for key in keys) or not {b"process", b"type", b"f"} <= {*keys}:
             return None
         if b"exception" in keys:
-            return None  # which says more than the error beside it
+            return None  # the full parser merges it with the error
         if not self._is_usual([key.decode() for key in keys]):
             return None
         fields = [rb":" + re.escape(key) + rb"[\s,]++" + KEYS.get(key, _VALUE) for key in keys]
@@ -148,7 +151,7 @@ class Shapes:
         match = pattern.fullmatch(line)
         if match is None:
             return None
-        shape = Shape(pattern, _exactly(line, keys), order, len(known))
+        shape = Shape(pattern, _exact_pattern(line, keys), order, len(known))
         self._shapes.insert(0, shape)
         if shape.block is not None and len(self._at_once) < MOST_AT_ONCE:
             self._at_once.append(shape)
@@ -157,16 +160,16 @@ class Shapes:
         return match, order
 
     def _is_usual(self, keys: Sequence[str]) -> bool:
-        """True if nobody has to look at the fields that are not asked for."""
+        """Return True if the fields that are not extracted can safely be skipped."""
         try:
-            return is_usual((*keys,)) and all(map(self._bystanders.is_harmless, keys))
+            return is_usual((*keys,)) and all(map(self._unknown_fields.is_harmless, keys))
         except ValueError:
             return False
 
     def rows(self, block: bytes) -> Rows | None:
-        """The operations in the lines of a block, each of which has an end; `OTHER` where one has to be looked at by itself.
+        """Split a block of newline-terminated lines into columns.  A line that matches no shape gets the kind `OTHER`.
 
-        None if no shape is known, and no rows if a value is no EDN, so that `take` says so when it gets there.
+        Return None if no shape is known yet.  Return `NO_ROWS` if a value is invalid, so that `take` reports it at the right line.
         """
         if self._block is None:
             return None
@@ -214,8 +217,8 @@ class Shapes:
         return value
 
 
-def _exactly(line: bytes, keys: Sequence[bytes]) -> bytes | None:
-    """The expression for lines that have their keys, and all blanks, just as this one; None if its blanks differ."""
+def _exact_pattern(line: bytes, keys: Sequence[bytes]) -> bytes | None:
+    """Return a pattern with exactly this line's keys and whitespace, or None if its whitespace is irregular."""
     fields = [*FIELD.finditer(line, line.index(b"{"))]
     within = {line[field.end(1) : field.start(2)] for field in fields}
     between = {line[one.end() : other.start()] for one, other in pairwise(fields)}
@@ -227,10 +230,10 @@ def _exactly(line: bytes, keys: Sequence[bytes]) -> bytes | None:
 
 
 def plain_value(text: bytes) -> Value:
-    """The value that is all of a text, or `UNKNOWN` if the full reader has to look.
+    """Parse a single plain EDN value.  Return `UNKNOWN` if it needs the full parser.
 
     Raises:
-        ValueError: it is no EDN; says what is wrong.
+        ValueError: The text is not valid EDN.
     """
     if text.isdigit() and len(text) < 19 and (text[0] != 48 or len(text) == 1):
         return int(text)
@@ -238,7 +241,7 @@ def plain_value(text: bytes) -> Value:
 
 
 def _plain_value(text: str) -> Value:
-    """The value in a text that holds nothing but atoms and vectors."""
+    """Parse text that contains only atoms and vectors."""
     stack: list[list[Value]] = [[]]
     for token in TOKEN.findall(text):
         if token == OPENS:

@@ -1,4 +1,4 @@
-"""The one error that reading a history may raise, and names in its sentence."""
+"""The error that readers raise, and helpers for quoting names in its message."""
 
 from __future__ import annotations
 
@@ -10,11 +10,16 @@ LONGEST_WORD = 60
 
 
 class ReadError(HistoryError):
-    """A file that cannot be read as a history: says what is wrong, in which file, and at which line (None: no line is to
-    blame)."""
+    """A file cannot be read as a history.
+
+    Attributes:
+        what: The problem, without its location.
+        path: The file's name.
+        line: The line number, or None if the problem is not on a particular line.
+    """
 
     def __init__(self, what: str, path: str, line: int | None = None) -> None:
-        if not what.isprintable():  # it quotes the file
+        if not what.isprintable():  # the message may quote the file
             what = "".join(one if one.isprintable() else ascii(one)[1:-1] for one in what)
         super().__init__(f"{path}: {what}" if line is None else f"{path}, line {line}: {what}")
         self.what = what
@@ -23,10 +28,10 @@ class ReadError(HistoryError):
 
 
 def word(name: str) -> str:
-    """A name in a sentence."""
+    """Format a name for a message, quoting it if it is empty, long or unprintable."""
     return name if name.isprintable() and 0 < len(name) < LONGEST_WORD else render(name)
 
 
 def a(name: str) -> str:
-    """A name in a sentence, with its article."""
+    """Format a name for a message, preceded by "a" or "an"."""
     return f"{'an' if name[:1] in 'aeiou' else 'a'} {word(name)}"

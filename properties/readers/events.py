@@ -1,10 +1,10 @@
-"""Records of events whose fields have other names than Jepsen's, as `{"client":"c1","op":"write","type":"invoke","input":3}`.
+"""Translate event records with other field names, such as `{"client":"c1","op":"write","type":"invoke","input":3}`, to Jepsen's names.
 
-The names are those of records of whole operations (see `roles`), so that one rule holds for both.  What was given stands in the record that
-calls, and what came back in the one that ends it, each in a field of its own or in `value`.  A field that has its usual name wins.
+The accepted names are the same as for one-record operations (see `field_roles`).  The argument is in the invocation and the result in the
+completion, either in `value` or in a field of its own.  A field with the standard name takes precedence.
 
-Times in a field of another name than `time` are for people, and say whether the order of the file can be right, but not what was
-concurrent; where records have an index they are left out.
+A timestamp in a field other than `time` is only displayed and used to validate the file's order.  It does not make events concurrent, and
+it is ignored if the records have an index.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .records import DETAIL, OWN, TRANSACTION, Recording
 __all__ = ["USUAL", "Events", "is_usual"]
 
 USUAL = frozenset({"process", "type", "f", "value", "key", "error", "exception", "time", "index"})
-"""The names that Jepsen gives to the fields of an event."""
+"""The field names of a Jepsen event."""
 
 RENAMED = ("process", "type", "f", "key", "error", "time")
 
@@ -32,7 +32,14 @@ WHOLE = frozenset({int, type(None)})
 
 
 class Plan(NamedTuple):
-    """What to do with records that have certain fields: which are called otherwise, by their roles, and which nobody knows."""
+    """How to translate records that have a given set of fields.
+
+    Attributes:
+        layout: The field for each role.
+        names: The roles whose field has a non-standard name, with that name.
+        result: The separate result field, if there is one.
+        others: The fields that have no role.
+    """
 
     layout: Layout
     names: dict[str, str]
@@ -43,20 +50,20 @@ class Plan(NamedTuple):
 @lru_cache(1024)
 def _plan(fields: tuple[str, ...]) -> Plan:
     layout = layout_of({name: None for name in fields if name not in ("exception", "index") and not name.startswith(OWN)})
-    # Where records have an index, other times than `time` only tell something.
+    # With an index, time fields other than `time` are not needed.
     roles = [role for role in RENAMED if role not in fields and not (role == "time" and "index" in fields)]
-    names = {role: name for role in roles if (name := _named(layout, role)) is not None}
+    names = {role: name for role in roles if (name := _field_for(layout, role)) is not None}
     value = None if "value" in fields else layout["value"]
     if value is not None:
         names["value"] = value
-    result = _named(layout, "result")
+    result = _field_for(layout, "result")
     parts = {name for role in PARTS if (name := layout[role]) is not None}
     known = {*names.values(), result, *parts}
     return Plan(layout, names, result, tuple(name for name in fields if name not in USUAL | known and not name.startswith(OWN)))
 
 
-def _named(layout: Layout, role: str) -> str | None:
-    """The field for a role; of several times none, as they are for people."""
+def _field_for(layout: Layout, role: str) -> str | None:
+    """Return the field for a role.  Several candidates for the time give None instead of an error, because the time is optional."""
     try:
         return layout[role]
     except ValueError:
@@ -66,33 +73,36 @@ def _named(layout: Layout, role: str) -> str | None:
 
 
 def is_usual(fields: tuple[str, ...]) -> bool:
-    """True if records with these fields say all with their usual ones.
+    """Return True if records with these fields need no translation.
 
     Raises:
-        ValueError: two fields may mean the same.
+        ValueError: Two fields could have the same role.
     """
     plan = _plan(fields)
     return not plan.names and plan.result is None and not plan.layout.in_parts
 
 
 class Events:
-    """Takes records as maps.  With `lenient`, fields may be there that mean something else, as in EDN."""
+    """A translator of event records to Jepsen's field names.
+
+    With `lenient`, which EDN uses, fields such as `from` or `old` are ignored unless the function needs them and has no `value`.
+    """
 
     def __init__(self, recording: Recording, strangers: Strangers, *, lenient: bool = False) -> None:
         self._recording = recording
-        self._strangers = strangers
+        self._unknown_fields = strangers
         self._lenient = lenient
         self._clock = Clock()
         self._usual: set[tuple[object, ...]] = set()
 
     def named(self, record: Mapping[Any, object]) -> dict[Value, Value]:
-        """A record with its fields under their usual names, and what is in them as values.
+        """Return the record with standard field names and with its contents converted to history values.
 
         Raises:
-            ValueError: two fields may mean the same, or one holds no value.
+            ValueError: Two fields could have the same role, or a field's content is invalid.
         """
-        if self._strangers.ignored:
-            record = {name: one for name, one in record.items() if name not in self._strangers.ignored}
+        if self._unknown_fields.ignored:
+            record = {name: one for name, one in record.items() if name not in self._unknown_fields.ignored}
         fields: tuple[object, ...] = (*record,)
         if fields in self._usual and self._clock.unit is None and type(record.get("time")) in WHOLE:
             return {name: one if type(one) in ATOMS else value_of(one) for name, one in record.items()}
@@ -101,7 +111,7 @@ class Events:
             self._usual.add(fields)
         kind = record.get(plan.names.get("type", "type"))
         for name in plan.others:
-            self._strangers.look(name, record[name], kind)
+            self._unknown_fields.look(name, record[name], kind)
         form: dict[Value, Value] = {
             name: value_of(one) for name, one in record.items() if isinstance(name, str) and (name in USUAL or name.startswith(OWN))
         }
@@ -124,12 +134,12 @@ class Events:
         try:
             form["time"] = self._clock.read(name, record[name], self._recording.latest)
         except ValueError:
-            return  # it only tells something
+            return  # this time is optional, so ignore a bad one
         self._recording.dated = self._clock.unit is not None
         self._recording.closed = False
 
     def _add_value(self, form: dict[Value, Value], plan: Plan, record: Mapping[Any, object]) -> None:
-        """What was given or came back, from whatever fields have it."""
+        """Set `form["value"]` to the argument or result, from whichever fields hold it."""
         function, layout = form.get("f"), plan.layout
         called = function if isinstance(function, str) else TRANSACTION
         parts = layout.in_parts and not (self._lenient and (form.get("value") is not None or not _has_parts(called)))
@@ -140,11 +150,11 @@ class Events:
         result, told = value_of(record[plan.result]), form.get("value")
         asked = self._recording.asked(str(form.get("process")))
         if form.get("type") == "invoke":
-            self._strangers.look(plan.result, record[plan.result], "invoke")
+            self._unknown_fields.look(plan.result, record[plan.result], "invoke")
         elif told is None or told == asked or (called.lower() not in ASKING and called != TRANSACTION):
             form["value"] = result
         elif told != result:
-            self._strangers.look(plan.result, result, None)
+            self._unknown_fields.look(plan.result, result, None)
 
 
 def _has_parts(function: str) -> bool:

@@ -1,14 +1,11 @@
-"""Fields that are called otherwise: `{"type":"invoke","f":"write","arg":1}`.
+"""Detect fields with unrecognized names, which would otherwise be ignored silently and could change the verdict.
 
-Names that can only mean one thing are read (see `roles`).  Others are left out, so an argument or a result in one of them would be nil,
-and with nothing in it a history is valid.  Operations may well have no values, as those of locks.  So the first records are looked at
-again, for fields whose names say that they may hold one: those of all operations, where no record that calls has a value or none that
-ends `ok`, and always the results of what is called for nothing else.  Likewise the process, which may be missing.
+`field_roles` translates unambiguous names.  A value in any other field would be read as nil, and a history of nils is valid.  Some
+operations, such as those of locks, really have no values.  So the first records are searched for likely value fields only if no invocation,
+no `ok` record, or no call of a query function has a value.  A missing process or function is handled similarly.
 
-In JSON and in tables any other field is an error as well, wherever in the file it first stands, unless its name says that it only tells
-something of the operation, or it is to be ignored: it may be a lock's name, a condition, a token, or that something was refused, and who
-passes over these judges another history.  EDN has many fields that Jepsen's checkers pass over, so there only those are errors that are
-known to matter.
+In JSON and CSV, every other unknown field is an error too, unless its name marks it as metadata or the user ignores it.  It could be a
+lock's name, a condition, a token or a refusal.  Jepsen's EDN has many extra fields, so there only the fields known to matter are errors.
 """
 
 from __future__ import annotations
@@ -25,7 +22,7 @@ __all__ = [
 ]  # fmt: skip
 
 LOOKED_AT = 1 << 16
-"""Bytes at the beginning of a file in which such fields are looked for."""
+"""The number of bytes at the start of a file that are searched for misnamed fields."""
 
 GIVEN = frozenset(
     {
@@ -42,21 +39,21 @@ ANSWERS = frozenset(
 PROCESSES = frozenset({"client", "clientid", "proc", "processid", "session", "sessionid", "thread", "threadid", "worker", "workerid"})
 FUNCTIONS = frozenset({"action", "cmd", "command", "fn", "func", "function", "kind", "method", "op", "operation", "optype"})
 TIMES = frozenset({"at", "t", "timens", "timestamp", "tns", "ts", "walltime"})
-"""What fields may be called, as `simple` has it, instead of value, result, process, f and time."""
+"""Alternative names for the value, result, process, function and time fields, in the form that `simple` returns."""
 
 VALUES = GIVEN | {
     "body", "content", "contents", "elements", "found", "inputs", "items", "messages", "msgs", "return", "returned", "returns",
     "vals", "values",
 }  # fmt: skip
-"""What may hold a value, but for answers, which are known by their names (see `events`)."""
+"""Field names that may hold a value.  Those in `ANSWERS` are absent because `events` translates them."""
 
 CLIENTS = PROCESSES | {"actor", "c", "caller", "cid", "conn", "connection", "id", "node", "p", "pid", "tid", "user", "who"}
-"""What may be one, though it need not: enough to ask."""
+"""Field names that may hold the process.  They are too ambiguous to translate, but worth suggesting in an error."""
 
 ASKING = frozenset({"contains", "dequeue", "drain", "generate", "get", "poll", "pop", "read"})
-"""Functions that are called for what they return."""
+"""Query functions, which are called for their result."""
 
-TELLING = TIMES | {
+METADATA = TIMES | {
     "addr", "address", "attempt", "attempts", "caller", "cause", "comment", "date", "datetime", "day", "debug", "description",
     "endpoint", "errorclass", "errormessage", "errortype", "generator", "host", "hostname", "idx", "index", "ip", "leader",
     "level", "line", "lineno", "log", "logger", "node", "note", "notes", "phase", "port", "reason", "region", "relativetime", "replica",
@@ -64,24 +61,24 @@ TELLING = TIMES | {
     "threadname", "traceback", "trial", "workload", "zone",
     "remark", "remarks",
 }  # fmt: skip
-"""What other fields say of an operation: where, when and how it went, but not what it did."""
+"""Metadata fields, which describe where, when or how an operation ran and can be ignored."""
 
-LASTING = re.compile("(?:duration|elapsed|latency|rtt|took)(?:[mnu]?s|sec|seconds|millis|micros|nanos)?")
-"""How long it took."""
+DURATION = re.compile("(?:duration|elapsed|latency|rtt|took)(?:[mnu]?s|sec|seconds|millis|micros|nanos)?")
+"""The names of duration fields."""
 
-NUMBERS = frozenset(
+ID_FIELDS = frozenset(
     {
         "callid", "correlationid", "eventid", "id", "num", "number", "operationid", "opid", "reqid", "requestid", "spanid",
         "traceid", "uuid",
     }
 )  # fmt: skip
-"""What tells operations apart, unless several have the same: then it is what they are about."""
+"""Fields that may be unique operation ids.  If a value repeats, the field identifies an object instead and matters."""
 
 VAGUE = frozenset({"amount", "found", "got", "messages", "msgs"})
-"""Which of these may as well count something, or say whether there was any."""
+"""Names in `VALUES` that could also be a count or a flag."""
 
 MOST_NUMBERS = 1 << 16
-"""Of so many different ones nobody asks any more whether they repeat."""
+"""The most distinct ids to remember per field."""
 
 AFFIRMING = frozenset(
     {
@@ -89,30 +86,30 @@ AFFIRMING = frozenset(
         "finished", "found", "granted", "ok", "result", "success", "successful", "succeeded", "swapped", "valid",
     }
 )  # fmt: skip
-"""What may be true of an operation that ended ok without saying anything new.  Other flags may say that it was refused."""
+"""Flags that add nothing when they are true on an `ok` record.  Any other true flag could mean that the operation was refused."""
 
-ABOUT = frozenset({"lock", "lockid", "lockname", "mutex", "mutexid", "object", "objectid", "queue", "queuename", "register", "resource"})
-"""Of which object an operation is, in fields that EDN may have and nobody reads; they matter if there are several."""
+OBJECT_FIELDS = frozenset({"lock", "lockid", "lockname", "mutex", "mutexid", "object", "objectid", "queue", "queuename", "register", "resource"})
+"""EDN fields that name an operation's object.  They matter if they have more than one value."""
 
 DENYING = frozenset({"aborted", "denied", "failed", "refused", "rejected", "timedout", "timeout"})
 GRANTING = frozenset({"acquired", "applied", "granted", "ok", "succeeded", "success", "swapped"})
-"""Flags that say, where they are true or where they are false, that what ended ok did not happen, or that nobody knows."""
+"""Flags that contradict an `ok` outcome: `DENYING` ones when true, and `GRANTING` ones when false."""
 
-MATTERING = ABOUT | DENYING | GRANTING
+SIGNIFICANT = OBJECT_FIELDS | DENYING | GRANTING
 
-NOTHING: tuple[object, ...] = (None, "", [], (), {})
+EMPTY: tuple[object, ...] = (None, "", [], (), {})
 
 
 def simple(name: object) -> str:
-    """The name of a field without what people write differently: `client_id`, `client-id` and `clientId` are one."""
+    """Normalize a field name, so that `client_id`, `client-id` and `clientId` are equal."""
     return str(name).lower().replace("_", "").replace("-", "").rstrip("?")
 
 
 def refuse_other_keys(records: Iterable[object], path: str) -> None:
-    """Look for the process and the function in other fields of the first of `records`, if it has none.
+    """Check whether the first record has its process or function under another name.
 
     Raises:
-        ReadError: there is one that seems to hold it.
+        ReadError: The standard field is missing and another field seems to hold it.
     """
     first: object = None
     with suppress(ValueError):
@@ -127,10 +124,12 @@ def refuse_other_keys(records: Iterable[object], path: str) -> None:
 
 
 def refuse_other_names(silent: Collection[str], records: Iterable[object], path: str) -> None:
-    """Look for values in other fields; of the `silent` types no record has one.  What is wrong with the last of `records` does not matter.
+    """Check whether values are under other names.  `silent` lists the record types that never have a value.
+
+    A parse error in `records` is ignored, because the last one may be cut off.
 
     Raises:
-        ReadError: there are fields that seem to hold them.
+        ReadError: Other fields seem to hold the values.
     """
     found: dict[str, None] = {}
     answers: dict[object, dict[str, None]] = {}
@@ -161,30 +160,30 @@ def refuse_other_names(silent: Collection[str], records: Iterable[object], path:
 
 
 class Strangers:
-    """The fields of a file that may matter and that nobody reads, as far as they were met; fields that are `ignored` mean nothing."""
+    """A collector of the unknown fields that could affect the verdict, except the `ignored` ones."""
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
         self.ignored = frozenset(ignored)
-        self._telling: dict[str, bool] = {}
+        self._harmless: dict[str, bool] = {}
         self._numbers: dict[str, set[tuple[object, str]]] = {}
         self.found: dict[str, None] = {}
 
     def is_harmless(self, name: str) -> bool:
-        """True if the name of a field says that it only tells something of the operation."""
-        if name not in self._telling:
+        """Return True if the field is ignored or its name marks it as metadata."""
+        if name not in self._harmless:
             plain = simple(name)
-            self._telling[name] = name in self.ignored or plain in TELLING or LASTING.fullmatch(plain) is not None
-        return self._telling[name]
+            self._harmless[name] = name in self.ignored or plain in METADATA or DURATION.fullmatch(plain) is not None
+        return self._harmless[name]
 
     def look(self, name: str, one: object, kind: object) -> None:
-        """Note what a field of this name says, in a record of this type; None is that of a whole operation."""
-        if one in NOTHING or name in self.found or self.is_harmless(name):
+        """Inspect value `one` of an unknown field.  `kind` is the record's type, or None for a one-record operation."""
+        if one in EMPTY or name in self.found or self.is_harmless(name):
             return
         plain = simple(name)
         if one is True and (kind not in ("ok", None) or plain in AFFIRMING):
             return
-        if plain in NUMBERS:
-            # The end of an operation has the number of its beginning.
+        if plain in ID_FIELDS:
+            # An invocation and its completion share an id, so count repeats per record type.
             seen, said = self._numbers.setdefault(name, set()), (kind, repr(one))
             if said not in seen:
                 if len(seen) < MOST_NUMBERS:
@@ -193,10 +192,10 @@ class Strangers:
         self.found[name] = None
 
     def refuse(self, path: str, roles: str) -> None:
-        """Say which there were, if any; `roles` are those that fields have here.
+        """Report the fields found, if any.  The message suggests renaming the first to one of `roles`.
 
         Raises:
-            ReadError: there was one; says what it may be.
+            ReadError: An unknown field could affect the verdict.
         """
         if self.found:
             what = f"nobody knows what the field {next(iter(self.found))} means: call it {roles} if it is that, or leave it out with"
@@ -204,9 +203,9 @@ class Strangers:
 
 
 class Bystanders(Strangers):
-    """The same for EDN, in which operations may have any fields, which checkers of Jepsen's pass over.
+    """A collector of unknown fields for EDN, where extra fields are normal.
 
-    So only those are found that are known to change a verdict: which of several objects it is, and that what ended ok was refused.
+    It reports only fields that name one of several objects, and flags that contradict an `ok` outcome.
     """
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
@@ -214,35 +213,35 @@ class Bystanders(Strangers):
         self._objects: dict[str, object] = {}
 
     def is_harmless(self, name: str) -> bool:
-        """True unless it is one of those."""
-        if name not in self._telling:
-            self._telling[name] = name in self.ignored or simple(name) not in MATTERING
-        return self._telling[name]
+        """Return True unless the field is known to matter and is not ignored."""
+        if name not in self._harmless:
+            self._harmless[name] = name in self.ignored or simple(name) not in SIGNIFICANT
+        return self._harmless[name]
 
     def look(self, name: str, one: object, kind: object) -> None:
-        """Note what a field of this name says, in a record of this type."""
+        """Inspect value `one` of an unknown field in a record of type `kind`."""
         if one is None or self.is_harmless(name):
             return
         plain = simple(name)
-        if self._objects.setdefault(name, one) != one if plain in ABOUT else kind == "ok" and one is (plain in DENYING):
+        if self._objects.setdefault(name, one) != one if plain in OBJECT_FIELDS else kind == "ok" and one is (plain in DENYING):
             self.found[name] = None
 
     def refuse(self, path: str, roles: str) -> None:
-        """Say which there were, if any.
+        """Report the fields found, if any.
 
         Raises:
-            ReadError: there was one; says what it may be.
+            ReadError: An unknown field could affect the verdict.
         """
         if self.found:
             name = next(iter(self.found))
             what = f"has several values, so it may say which object an operation is about: call it {roles} if it does"
-            if simple(name) not in ABOUT:
+            if simple(name) not in OBJECT_FIELDS:
                 what = "says of what ended ok that it was refused, or may have been: then its type is fail, or info"
             raise ReadError(f"the field {name} {what}, or leave it out with --ignore {','.join(self.found)}", path)
 
 
 def _is_answered(record: Mapping[object, object]) -> bool | None:
-    """Whether the record of an operation that ended ok says what came back; None if it was not called for that."""
+    """Return whether an `ok` record of a query has a result, or None if the operation is not a query."""
     function, value = record.get("f", "txn"), record.get("value")
     if function == "txn" and isinstance(value, Sequence):
         read = [part[2] for part in value if isinstance(part, Sequence) and len(part) == 3 and part[0] == "r"]
@@ -251,5 +250,5 @@ def _is_answered(record: Mapping[object, object]) -> bool | None:
 
 
 def _is_value(name: str, one: object) -> bool:
-    """True if a field with this name seems to hold a value; where there is none it may count nothing, or say that there was nothing."""
-    return name in VALUES and one not in NOTHING and (bool(one) or name not in VAGUE)
+    """Return True if the field seems to hold a value.  A zero or false in a `VAGUE` field does not count."""
+    return name in VALUES and one not in EMPTY and (bool(one) or name not in VAGUE)

@@ -1,7 +1,7 @@
-"""What the fields mean in which people write operations down: `client`, `op`, `input`, `output`, `start_us`, `end_us` and many others.
+"""Map field names such as `client`, `op`, `input`, `output` and `start_us` to their roles in an operation.
 
-A field that has the name of its role wins; else only one may have a name that means it, as any choice would be a guess.  What is in no list
-is left out, such as `latency`, `node` or `id`.
+A field named exactly like its role takes precedence.  Otherwise at most one field may match a role, since choosing would be a guess.
+Fields such as `latency`, `node` and `id` have no role.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ UNITS = {
     **dict.fromkeys(("ms", "millis", "milliseconds"), 10**6),
     **dict.fromkeys(("s", "sec", "seconds"), 10**9),
 }
-"""In nanoseconds."""
+"""Nanoseconds per unit."""
 
 NAMES: Mapping[str, frozenset[str]] = {
     "process": PROCESSES,
@@ -52,29 +52,29 @@ NAMES: Mapping[str, frozenset[str]] = {
 }
 
 PARTS = ("old", "new", "from", "to")
-"""Roles of parts of an argument."""
+"""The roles that are parts of an argument."""
 
 SWAPS = frozenset({"cas", "compareandset", "compareandswap"})
 
 SEVERAL = frozenset({"args", "arguments", "parameters", "params"})
-"""Names of fields that have a list of arguments, though there be one."""
+"""Names of fields that hold a list of arguments, even if there is only one."""
 
 ENDINGS = {
     **{name: name for name in ("ok", "fail", "info")},
     **dict.fromkeys(("success", "succeeded", "done", "completed"), "ok"),
     **dict.fromkeys(("error", "failed", "failure", "timeout", "timed-out", "timed_out", "unknown", "pending"), "info"),
 }
-"""How an operation ended, in the words of others.  Who says that it failed seldom knows that it did not happen."""
+"""Outcome words mapped to `ok`, `fail` or `info`.  "failed" and "error" are `info`, because such an operation may have taken effect."""
 
 NO_ERROR = frozenset({"", "-", "<nil>", "nil", "no error", "none", "null", "ok", "success", "undefined"})
-"""What people write where there was none."""
+"""Strings that mean that there was no error."""
 
 FRACTION = re.compile(r"[.,](\d+)")
 
 
 @cache
 def role_of(name: str) -> tuple[str | None, int | None]:
-    """The role of a field with this name, and the unit of its time in nanoseconds, if it names one."""
+    """Return a field's role or None, and the nanoseconds per unit if its name includes a time unit."""
     plain = simple(name)
     for role, pattern in TIMES.items():
         if match := pattern.fullmatch(plain):
@@ -83,10 +83,10 @@ def role_of(name: str) -> tuple[str | None, int | None]:
 
 
 class Layout(dict[str, str | None]):
-    """The field for each role in records that have these fields; None where there is none.
+    """A lazy mapping from each role to the field that has it, or to None.
 
     Raises:
-        ValueError: from `layout[role]`: two fields may be meant.
+        ValueError: On lookup, if two fields could have the role.
     """
 
     def __init__(self, fields: tuple[str, ...]) -> None:
@@ -109,15 +109,15 @@ _layout = lru_cache(1024)(Layout)
 
 
 def layout_of(record: Mapping[str, object]) -> Layout:
-    """Where a record has what.  Most have the same fields, so it is kept."""
+    """Return the `Layout` of a record.  Layouts are cached, because most records have the same fields."""
     return _layout((*record,))
 
 
 def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> object:
-    """What was given to a function, as it stands or in parts: old and new of a compare-and-set, from and to of a transfer.
+    """Return a record's argument.  Assemble it from `old` and `new` for a compare-and-set, and from `from` and `to` for a transfer.
 
     Raises:
-        ValueError: there are parts that it does not have.
+        ValueError: The record has such parts but the function does not take them.
     """
     value = record.get(layout["value"])
     if layout.in_list and isinstance(value, list | tuple) and len(value) < 2 and function != TRANSACTION:
@@ -137,10 +137,10 @@ def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> 
 
 
 def endings(record: Mapping[Any, object], layout: Layout) -> tuple[str | None, object]:
-    """How an operation ended (`ok`, `fail`, `info`), if the record says so, and the error.
+    """Return a record's outcome (`ok`, `fail`, `info`, or None if unstated) and its error.
 
     Raises:
-        ValueError: that is none of these.
+        ValueError: The outcome is not a known word.
     """
     said, error = record.get(layout["type"]), record.get(layout["error"]) or None
     if isinstance(error, str) and error.strip().lower() in NO_ERROR:
@@ -154,17 +154,20 @@ def endings(record: Mapping[Any, object], layout: Layout) -> tuple[str | None, o
 
 
 class Times:
-    """Reads the times of one file: what has no unit is in seconds if any of it has a fraction, else in whole nanoseconds."""
+    """A parser for the call and return times of one file.
+
+    Times without a unit are seconds if any of them is a float.  Otherwise `unit_of` infers their unit.
+    """
 
     def __init__(self) -> None:
         self._fractions = False
         self._unit: int | None = None
 
     def of(self, record: Mapping[str, object], layout: Layout, role: str) -> float | None:
-        """When an operation was called, or returned; only `nanoseconds` knows what that means.
+        """Return a record's `call` or `return` time in the file's unit, or None.  `nanoseconds` converts it later.
 
         Raises:
-            ValueError: it is no time, or in another unit than others.
+            ValueError: The time is invalid or ambiguous, or its unit differs from earlier ones.
         """
         names = layout.named.get(role, [])
         if len(names) > 1:
@@ -178,7 +181,7 @@ class Times:
         if type(time) is int and unit == self._unit:
             return time
         if isinstance(time, str):
-            return self._dated(names[0], time)
+            return self._parse_date(names[0], time)
         if isinstance(time, bool) or not isinstance(time, int | float) or time != time or abs(time) == float("inf"):
             raise ValueError(f"{names[0]} is a time, a number, and not {render(value_of(time))}")
         if self._unit not in (None, unit):
@@ -187,35 +190,35 @@ class Times:
         self._fractions = self._fractions or isinstance(time, float)
         return time
 
-    def _dated(self, name: str, time: str) -> float:
+    def _parse_date(self, name: str, time: str) -> float:
         self._unit = UNITS["ns"]
         return dated(name, time)
 
     def settle(self, first: float, last: float, count: int) -> None:
-        """What is between these, the times of `count` events, has no unit so far: it may be one that nobody named."""
+        """Infer the unit from the range of `count` timestamps, unless it is already known."""
         if not self._unit and not self._fractions:
             self._unit = unit_of(int(first), int(last), count)
 
     def nanoseconds(self, time: float) -> int:
-        """A span of time, once all times were read."""
+        """Convert a duration to nanoseconds.  Call this only after all times have been read."""
         return int(time * (self._unit or (UNITS["s"] if self._fractions else 1)))
 
 
 class Clock:
-    """Reads the times of events, which come one by one: whole nanoseconds, or whatever says what it is.
+    """A parser for event timestamps, which converts each to nanoseconds as it arrives.
 
-    That is a number with a fraction (seconds), a date as ISO 8601 has it, or a field whose name has a unit.  A file has one kind of them.
+    A float is in seconds, a string is an ISO 8601 date, and a field name may include a unit.  All times of a file must be of one kind.
     """
 
     def __init__(self) -> None:
         self.unit: int | None = None
-        """In nanoseconds, once it is known; until then whole numbers stay as they are."""
+        """Nanoseconds per unit, once known.  Until then integers are returned unchanged."""
 
     def read(self, name: str, time: object, latest: float) -> int | None:
-        """A time in nanoseconds, when `latest` is the last that stood there so far.
+        """Convert the time in field `name` to nanoseconds.  `latest` is the previous record's time.
 
         Raises:
-            ValueError: it is none, or of another kind.
+            ValueError: The time is invalid, or of another kind than earlier ones.
         """
         if time is None:
             return None
@@ -239,27 +242,27 @@ class Clock:
 
 
 def no_time(name: str, time: object) -> str:
-    """What is wrong with a time that is none, or none like those before it."""
+    """Return the error message for an invalid or inconsistent time."""
     what = f"the :{name} of an operation is a whole number of nanoseconds, and not {render(value_of(time))}"
     return f"{what}; in Python time.time_ns() is one"
 
 
 def float_of(time: float | str) -> float:
-    """A number as it is, and nothing of a text."""
+    """Return a number unchanged, or 0.0 for a string."""
     return 0.0 if isinstance(time, str) else time
 
 
 def dated(name: str, time: str) -> int:
-    """A date as ISO 8601 has it, in nanoseconds.
+    """Convert an ISO 8601 date to nanoseconds since 1970.  A date without a time zone is in UTC.
 
     Raises:
-        ValueError: it is none.
+        ValueError: The string is not such a date.
     """
     fraction = FRACTION.search(time)
     try:
         when = datetime.fromisoformat(FRACTION.sub("", time, 1))
     except ValueError:
         raise ValueError(f"{name} is a time, a number or a date as ISO 8601 has it, and not {render(time)}") from None
-    # Go writes nine digits, and datetime knows six.
+    # Parse the fraction separately, because Go writes nine digits and datetime keeps only six.
     nanoseconds = int(fraction[1][:9].ljust(9, "0")) if fraction else 0
     return int((when if when.tzinfo else when.replace(tzinfo=UTC)).timestamp()) * UNITS["s"] + nanoseconds

@@ -1,4 +1,4 @@
-"""Which reader a file needs: decided from its first kilobytes."""
+"""Detect a history file's format from its first bytes, and call the matching reader."""
 
 from __future__ import annotations
 
@@ -25,25 +25,25 @@ __all__ = ["decode", "line_of", "read_history"]
 SNIFFED = 1 << 16
 
 EMPTY = re.compile(rb"\s*(?:\[\s*\]|\(\s*\))\s*")
-"""A list of no operations."""
+"""An empty list."""
 
 EDN_BEGINS = re.compile(rb"(?:[\s,]|;[^\n]*(?:\n|\Z))*(?:[\[({#^]|\Z)")
 
 EDN_OPERATION = re.compile(rb"(?:[\s,]|;[^\n]*\n)*[\[(]?(?:[\s,]|;[^\n]*\n)*(?:#[^\s{]*\s*)?\{\s*:")
-"""The beginning of a map with a keyword: surely EDN, though a whole map on a line may look like a line of a log."""
+"""The start of a map with a keyword key.  This is tested before the log format, which a one-line map can resemble."""
 
 LOGGED = re.compile(rb"^[^\n]{0,80}\b(?:DEBUG|INFO|WARN)\b[^\n]{0,80}\bjepsen\b", re.MULTILINE)
-"""A line of a log of Jepsen's, whose first operation may be far away."""
+"""Any line of a Jepsen log.  The first operation may come much later."""
 
 JSON_OPERATION = re.compile(
     rb'(?:process|clientid|client_id)"|"type"\s*:\s*"(?:invoke|ok|fail|info)"|'
     rb'"\w*(?:begin|call|invoke|start)\w*"\s*:\s*(?:-?\d|"\d{4}-\d\d-\d\d)',
     re.IGNORECASE,
 )
-"""Of all JSON hardly any but a history has this; a process may be missing, which its reader says."""
+"""Fields that mark JSON as a history.  The process is not required here, so that the reader can report that it is missing."""
 
 JSON_FIELD = re.compile(rb'\s*(?:\[\s*)?[{,]\s*"([\w.$ -]{1,40})"\s*:')
-"""The first fields of other JSON."""
+"""The first field name of any JSON document."""
 
 SCHEDULE = re.compile(rb'\s*\{\s*"format"\s*:\s*"killpoint\.schedule/')
 
@@ -56,13 +56,19 @@ NO_HISTORY = (
 
 
 def read_history(path: str | Path, told: Told | None = None, *, gaps: bool = False, ignored: Collection[str] = ()) -> History:
-    """The history in a file, whatever its format, packed or not.  Cost: linear, streaming.
+    """Read a history from a file in any supported format, compressed or not.  Cost: linear, streaming.
 
-    `told` is told of the progress.  With `gaps` indices may be missing, because operations were left out on purpose.
-    Fields of JSON that are `ignored` mean nothing; others that nobody knows are errors.
+    Args:
+        path: The file to read.
+        told: A progress callback that receives the bytes read and the file's size.
+        gaps: Whether to allow missing indices, for a history from which operations were removed on purpose.
+        ignored: The names of fields to ignore.  Other unknown fields are errors if they could affect the verdict.
+
+    Returns:
+        The history.
 
     Raises:
-        ReadError: the file is not there, is none of these, or is wrong; says where.
+        ReadError: The file is missing, in an unknown format, or malformed.
     """
     try:
         with open_stream(path, told) as stream:
@@ -72,7 +78,7 @@ def read_history(path: str | Path, told: Told | None = None, *, gaps: bool = Fal
 
 
 def line_of(path: str | Path, number: int) -> int | None:
-    """The line at which the `number`-th operation (from 0) of a history begins; None if it cannot be told.  Reads the file anew."""
+    """Return the line on which the operation at zero-based position `number` begins, or None if unknown.  Reads the file again."""
     try:
         with open_stream(path) as stream:
             _decode(stream, str(path), gaps=True, halt=number)
@@ -82,10 +88,10 @@ def line_of(path: str | Path, number: int) -> int | None:
 
 
 def decode(file: BinaryIO, name: str, *, gaps: bool = False) -> History:
-    """The history in a seekable binary file, which errors call `name`.
+    """Read a history from a seekable binary file.  Error messages call it `name`.
 
     Raises:
-        ReadError: see `read_history`.
+        ReadError: See `read_history`.
     """
     return _decode(unpacked(file, name), name, gaps=gaps)
 
@@ -124,5 +130,5 @@ def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collecti
     except OrderError:
         raise
     except ReadError as error:
-        # A heading of Markdown, a comment of Python and a table of TOML begin as EDN may, and are none.
+        # Markdown, Python and TOML files can start like EDN, so the file may not be EDN at all.
         raise ReadError(f"{NO_HISTORY} (as EDN: {error.what})", name, error.line) from None

@@ -1,16 +1,13 @@
-"""One record for each operation, with the times at which it was called and returned: what most people's own harnesses write.
+"""Read histories that have one record per operation, with its call and return times, as Porcupine and many test harnesses do::
 
     {"process":1,"f":"write","value":3,"call":10,"return":20}
     {"process":2,"f":"read","result":3,"call":15,"return":25}
 
-So Porcupine has its operations.  One clock must have taken all times, and the order of the file means nothing.  An operation that never
-returned, or ended in an error, may have happened or not.
+All times must come from one clock, and the order of the records is irrelevant.  An operation that never returned, or returned an error, has
+an unknown outcome.  `field_roles` lists the accepted field names.
 
-What is called and what returns at the very same time overlaps, unless it is the same process that does both.  No order of events can say
-so of two processes at once.  So where several end one operation and begin another in one instant, the first keeps its order, and the
-new operations of the others go by names of their own (`1/2`), as after an unknown outcome: what is refuted is wrong all the same.
-
-Fields go by many names (see `roles`).
+A call and a return at the same instant overlap, unless they belong to the same process.  A total order of events can express this for only
+one such process per instant.  The others continue under new names (`1/2`).  That only removes constraints, so any violation found is real.
 """
 
 from __future__ import annotations
@@ -33,7 +30,7 @@ ROLES = "key, value, result or type"
 
 
 class Span(NamedTuple):
-    """An operation: when it was called and returned, at which line, and the rest of it; `answers` if there is a field for its result."""
+    """One parsed operation.  `line` is its line in the file, and `answers` is True if the record has a result field."""
 
     called: float
     returned: float | None
@@ -49,7 +46,7 @@ class Span(NamedTuple):
 
 
 def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
-    """True if these are whole operations, with the times of their calls, and not events of them."""
+    """Return True if the records are whole operations with call times, and False if they are separate events."""
     looked_at: list[Mapping[str, object]] = []
     with suppress(ReadError):
         looked_at.extend(records)
@@ -60,20 +57,20 @@ def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
 
 
 class Records(Protocol):
-    """Maps one by one, wherever they come from; `line` is where the last one begins."""
+    """An iterable of records that tracks its position in the file."""
 
     @property
     def line(self) -> int:
-        """From 1."""
+        """The one-based line on which the last record begins."""
 
     def __iter__(self) -> Iterator[dict[str, object]]: ...
 
     def error(self, what: str) -> ReadError:
-        """The error for something wrong with the last one."""
+        """Return a `ReadError` located at the last record."""
 
 
 def _type_of(record: Mapping[str, object]) -> object:
-    """The type of a record, whatever the field is called; None if there is none."""
+    """Return a record's type under any accepted field name, or None."""
     with suppress(ValueError):
         name = layout_of(record)["type"]
         return None if name is None else record[name]
@@ -81,10 +78,10 @@ def _type_of(record: Mapping[str, object]) -> object:
 
 
 def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
-    """The history in such records.  `ignored` fields mean nothing; `halt` is the number of an operation at which to stop.
+    """Read a history from one-record operations.  See `read_history` for `ignored`, and `Recording` for `halt`.
 
     Raises:
-        ReadError: a record is wrong, a process did two things at a time, or nothing ever returned.
+        ReadError: A record is invalid, two operations of one process overlap, or no operation has a return time.
     """
     times, strangers = Times(), Strangers(ignored)
     spans: list[Span] = []
@@ -92,10 +89,10 @@ def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), h
         for name in ignored:
             element.pop(name, None)
         try:
-            record = unpacked(element)
-            for name in others_in((*record,)):
+            record = _flatten(element)
+            for name in _fields_without_role((*record,)):
                 strangers.look(name, record[name], _type_of(record))
-            span = _span(record, elements.line, len(spans), times)
+            span = _parse_span(record, elements.line, len(spans), times)
         except ValueError as wrong:
             raise elements.error(str(wrong)) from None
         if span is not None:
@@ -109,7 +106,7 @@ def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), h
     told = [span.result is not None or span.argument is not None for span in spans if span.function == "generate"]
     if told and not any(told):
         raise ReadError("no generate has a result: whatever field has what came back is to be called result", path)
-    # Where a function has no field for what it returned, its value is that.
+    # If a query function never has a result field, its value is the result.
     answering = {span.function for span in spans if span.answers}
     asking = {span.function for span in spans if span.function.lower() in ASKING} - answering
     spans = [span._replace(argument=None, result=span.argument) if span.function in asking else span for span in spans]
@@ -129,16 +126,15 @@ def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), h
 
 
 @lru_cache(1024)
-def others_in(fields: tuple[str, ...]) -> tuple[str, ...]:
-    """The fields that have no role in such a record."""
+def _fields_without_role(fields: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the fields that have no role."""
     return tuple(name for name in fields if role_of(name)[0] is None)
 
 
-def unpacked(record: dict[str, object]) -> dict[str, object]:
-    """The record with the parts of what was given and came back in fields of their own.
+def _flatten(record: dict[str, object]) -> dict[str, object]:
+    """Flatten nested input and output objects into the record, if the input names the function.
 
-    So Porcupine's operations are in Go, `{"Input": {"Op": "put", "Key": "x", "Value": 1}, "Output": {"Value": ""}}`, where input and output
-    are structures with the function among them.
+    Porcupine's Go structs look like this: `{"Input": {"Op": "put", "Key": "x", "Value": 1}, "Output": {"Value": ""}}`.
     """
     layout = layout_of(record)
     given = record.get(layout["value"]) if layout["f"] is None and layout["value"] is not None else None
@@ -155,9 +151,9 @@ def unpacked(record: dict[str, object]) -> dict[str, object]:
 
 
 def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int, str]]:
-    """Time, whether it is a return, the place of the operation, and the name of its process.
+    """Yield (time, is a return, index into `spans`, process name) for each event, in order.
 
-    In each instant calls come first and returns last, but for those of the one process that goes on at once.
+    Within an instant calls precede returns, except for one process that returns and calls again in that instant.
     """
     begun = {(span.called, span.process) for span in spans}
     going: dict[float, str] = {}
@@ -171,7 +167,7 @@ def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int
             events.append((span.returned, 1 if at_once else 3, place))
     busy: dict[str, int] = {}
     names: dict[int, str] = {}
-    lives: dict[str, int] = {}
+    incarnations: dict[str, int] = {}
     for time, order, place in sorted(events):
         process, ends = spans[place].process, order % 2 == 1
         if ends:
@@ -184,18 +180,18 @@ def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int
                 if before.returned is not None and before.returned > time:
                     what = f"process {process} calls {spans[place].function} while its {before.function} (line {before.line}) is still open"
                     raise ReadError(f"{what}: a process has one operation at a time", path, spans[place].line)
-                lives[process] = lives.get(process, 1) + 1
-                name = f"{process}/{lives[process]}"
+                incarnations[process] = incarnations.get(process, 1) + 1
+                name = f"{process}/{incarnations[process]}"
             busy[name] = place
             names[place] = name
         yield time, ends, place, names[place]
 
 
-def _span(record: Mapping[Any, object], line: int, number: int, times: Times) -> Span | None:
-    """The operation in a record; None if it is one of the nemesis.
+def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Times) -> Span | None:
+    """Parse one record.  Return None for a record of the nemesis.
 
     Raises:
-        ValueError: it is none; says why.
+        ValueError: The record is not a valid operation.
     """
     layout = layout_of(record)
     process = record.get(layout["process"])
@@ -222,7 +218,7 @@ def _span(record: Mapping[Any, object], line: int, number: int, times: Times) ->
     if function == TRANSACTION and not answers:
         result = value
     if returned is None and ending == "fail":
-        returned = called  # it did nothing, whenever that was known
+        returned = called  # a failed operation has no effect, so any return time will do
     kind = ending or ("ok" if returned is not None else "info")
     name = f"unnamed {number + 1}" if process is None else str(process)
     key = value_of(record.get(layout["key"]))

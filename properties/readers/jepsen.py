@@ -1,10 +1,10 @@
-"""Histories as Jepsen and Maelstrom write them in EDN (`history.edn`).
+"""Read the EDN histories that Jepsen and Maelstrom write (`history.edn`).
 
-An operation is a map with `:process`, `:type`, `:f` and `:value`, with or without `#jepsen.history.Op` before it; `:key`, `:time`
-(nanoseconds), `:index` and `:error` (or `:exception`) are understood, other fields are left out.  Where each has a line of its own,
-`shapes` takes it apart; all else goes through the full reader.
+An operation is a map with `:process`, `:type`, `:f` and `:value`, optionally tagged `#jepsen.history.Op`.  `:key`, `:time` (nanoseconds),
+`:index`, `:error` and `:exception` are optional.  `field_names` decides which other fields can be ignored.  `edn_fast` parses plain
+one-line operations, and `EdnReader` parses the rest.
 
-Knossos also has operations as vectors, `[0 :invoke :write 3]`: process, type, function, and a value if there is one.
+Knossos's vector form is also accepted: `[0 :invoke :write 3]` is the process, type, function and optional value.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ __all__ = ["VECTOR", "read_edn", "take"]
 VECTOR = re.compile(
     rb"""(?:[\s,]|;[^\n]*\n)*(\[(?:[\s,]|;[^\n]*\n)*)?\[[\s,]*(?:\d+|:?[\w.-]+|"[^"\n]*")[\s,]+:(?:invoke|ok|fail|info)[\s,]+:?\w"""
 )
-"""The beginning of a file of operations that are vectors; its group is the bracket of one around them."""
+"""The start of a file whose operations are vectors.  Group 1 is the bracket of an enclosing vector."""
 
 FIELDS = ("process", "type", "f", "value")
 
@@ -39,17 +39,17 @@ LONGEST_LINE = 1 << 24
 LONGEST_PLAIN_LINE = 1 << 16
 BLOCK = 1 << 18
 LONG, BESIDE = 1000, b"} "
-"""Bytes from which on lines are long, on average, and where another element begins in them."""
+"""If lines average more than `LONG` bytes, they are split into elements at each `BESIDE`."""
 
-STRANGE = 32
-"""After so many elements in a row that are not plain lines, or lines in a row without one, nobody looks for plain ones any more."""
+MAX_MISSES = 32
+"""The fast path is abandoned after this many consecutive elements, or lines of one element, that it cannot parse."""
 
 
 class Feed:
-    """A file for the full reader, given line by line as long as lines are plain, else in blocks.
+    """The input that the fast path and `EdnReader` share.  It is served by lines while the fast path is in use, and in blocks afterwards.
 
-    Lines are read ahead, and `at` is the next of them: whoever takes lines moves it on.  Where elements stand side by side in lines that
-    are very long, each is taken for a line: as if the blank behind a brace were the end of one.
+    `lines` is the read-ahead buffer, and each consumer advances `at` past the lines that it takes.  Very long lines are split into one
+    pseudo-line per map.
     """
 
     def __init__(self, file: BinaryIO) -> None:
@@ -64,7 +64,7 @@ class Feed:
         self.rows: Rows | None = None
 
     def more(self) -> bool:
-        """True if there is a line; reads ahead."""
+        """Refill the buffer if it is used up, and return True if a line is available."""
         if self.at == len(self.lines):
             block = self._rest + self._file.read(BLOCK)
             if block[-1:] != b"\n":
@@ -82,17 +82,17 @@ class Feed:
         return bool(self.lines)
 
     def hand_back(self) -> None:
-        """Have the full reader read the next line, which is not plain."""
+        """Leave the next line to `EdnReader`, and restart the count of lines that it has read."""
         self._handed = -1
 
     def ends(self, since: int) -> int:
-        """How many lines really ended among those that were taken from `since` on."""
+        """Count the real line ends among the pseudo-lines taken since index `since`."""
         return sum(line[-1:] == b"\n" for line in self.lines[since : self.at]) if self._beside else self.at - since
 
     def read(self, size: int, /) -> bytes:
-        """The next line."""
+        """Return the next line, or a larger block once the fast path has been abandoned."""
         self._handed += 1
-        self.by_line = self.by_line and self._handed <= STRANGE
+        self.by_line = self.by_line and self._handed <= MAX_MISSES
         if self.by_line:
             if not self.more():
                 return b""
@@ -104,39 +104,39 @@ class Feed:
 
 
 def read_edn(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None) -> History:
-    """The history in an EDN file: operation maps one after another, or in one vector.  Fields that are `ignored` mean nothing.
+    """Read a history from EDN operations, which may be wrapped in one vector.  See `read_history` for `gaps` and `ignored`.
 
     Raises:
-        ReadError: it is not EDN, an element is no operation, or one cannot follow those before it.
+        ReadError: The text is not EDN, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
     recording = Recording(gaps=gaps, halt=halt)
     head = file.peek(LOOKED_AT)[:LOOKED_AT]
     strangers = Bystanders(ignored)
     events = Events(recording, strangers, lenient=True)
-    refuse_other_keys(_first(head, path), path)
+    refuse_other_keys(_first_records(head, path), path)
     feed = Feed(file)
     vector = VECTOR.match(head)
     reader = EdnReader(feed, path, spread=vector is None or vector[1] is not None)
     elements = iter(reader)
     shapes = Shapes(ignored)
-    strange = 0
+    misses = 0
     while True:
         if feed.by_line and reader.idle:
-            strange = 0 if _take_plain_lines(feed, reader, shapes, recording) else strange + 1
-            feed.by_line = feed.by_line and strange < STRANGE
+            misses = 0 if _take_plain_lines(feed, reader, shapes, recording) else misses + 1
+            feed.by_line = feed.by_line and misses < MAX_MISSES
         form = next(elements, None)
         if form is None:
             break
         _take_form(form, reader, events, recording)
     if not recording.operations:
         raise ReadError(NO_OPERATION, path)
-    refuse_other_names(recording.silent, _first(head, path), path)
+    refuse_other_names(recording.silent, _first_records(head, path), path)
     strangers.refuse(path, "key")
     return recording.history(path)
 
 
-def _first(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
-    """The maps in the beginning of a file, whose fields also have their usual names."""
+def _first_records(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
+    """Yield the maps at the start of a file, with both their original and their standard field names."""
     events = Events(Recording(), Bystanders(), lenient=True)
     for form in EdnReader(io.BytesIO(head), path):
         if isinstance(form, dict):
@@ -144,7 +144,7 @@ def _first(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
 
 
 def _take_plain_lines(feed: Feed, reader: EdnReader, shapes: Shapes, recording: Recording) -> int:
-    """Take lines as long as they are plain; how many there were."""
+    """Parse lines on the fast path until one is not plain.  Return the number of lines consumed."""
     passed = ended = 0
     try:
         while feed.more():
@@ -154,7 +154,7 @@ def _take_plain_lines(feed: Feed, reader: EdnReader, shapes: Shapes, recording: 
             if feed.rows is not None and (plain := feed.rows.plain(since)) > since:
                 feed.at = recording.extend(feed.rows, since, plain)
                 if feed.at < plain:
-                    # Something is unusual, and may be so again: the rest of the block is looked at line by line.
+                    # The bulk path stopped early, so parse the rest of this block line by line.
                     feed.rows = NO_ROWS
             else:
                 operation = shapes.take(feed.lines[since])
@@ -180,7 +180,7 @@ def _take_form(form: Form | None, reader: EdnReader, events: Events, recording: 
         form = dict(zip(FIELDS, form, strict=False))
     if not isinstance(form, dict):
         raise reader.error("an operation is a map with :process, :type, :f and :value, and this is none")
-    if "process" not in form and "type" not in form and _holds(form.items(), "valid?"):
+    if "process" not in form and "type" not in form and _has_field(form.items(), "valid?"):
         raise reader.error("these are the results of a check, and no history: Jepsen puts that beside them, as history.edn")
     try:
         take(events.named(form), recording)
@@ -188,17 +188,17 @@ def _take_form(form: Form | None, reader: EdnReader, events: Events, recording: 
         raise reader.error(str(wrong)) from None
 
 
-def _holds(pairs: Iterable[object], name: str) -> bool:
-    """True if a map has a field of this name, or a map in it."""
+def _has_field(pairs: Iterable[object], name: str) -> bool:
+    """Return True if the map, or a map nested in it, has a field with this name."""
     inner = [pair for pair in pairs if isinstance(pair, tuple) and len(pair) == 2]
-    return any(pair[0] == name or (isinstance(pair[1], tuple) and _holds(pair[1], name)) for pair in inner)
+    return any(pair[0] == name or (isinstance(pair[1], tuple) and _has_field(pair[1], name)) for pair in inner)
 
 
 def take(form: Mapping[Value, Value], recording: Recording) -> None:
-    """Put the operation in a map down.
+    """Validate an operation map that has standard field names, and add it to `recording`.
 
     Raises:
-        ValueError: it is no operation, or cannot follow those before it; says why.
+        ValueError: The map is not an operation, or is inconsistent with earlier ones.
     """
     own = form.get(PROCESS)
     process, kind, function = form.get("process") if own is None else own, form.get("type"), form.get("f")

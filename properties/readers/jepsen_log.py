@@ -1,17 +1,14 @@
-"""Histories in the lines of a Jepsen text log, or of `history.txt`.
+"""Read histories from a Jepsen text log or `history.txt`.
 
-A log line holds process, type, function and value, separated by tabs or blanks, behind whatever the logger puts first; newer
-loggers put `jepsen.util:` before it, and `history.txt` nothing:
+A line has the process, type, function and value, separated by tabs or spaces.  In a log they follow the logger's prefix::
 
     INFO  jepsen.util - 2	:invoke	:cas	[3 0]
 
-Other lines are left out, unless they look like operations.  A client may have a name; in a log it stands behind what the logger puts
-there, in `history.txt` it is all that stands before the type.  Of an operation that did not end `ok` the value may be a keyword that says
-why (`:timed-out`), or the reason follows the value.
+Other lines are skipped, unless they look like malformed operations.  A process may be a name instead of a number.  For a failed or unknown
+operation, the reason either replaces the value as a keyword (`:timed-out`) or follows it.
 
-One regular expression finds the operations of a whole block; those with a plain value are taken together (see `rows`), others
-one by one.  It looks for numbers, as Jepsen's processes are.  Only where there are more types of operations in a block than it found
-operations, lines are looked at one by one.
+One regular expression finds all operations of numbered processes in a block, and those with plain values are added in bulk (see `rows`).
+If a block seems to contain other operations too, the rest of the file is parsed line by line.
 """
 
 from __future__ import annotations
@@ -35,7 +32,7 @@ _REST = rb"[^\S\n]+:(invoke|ok|fail|info)[^\S\n]+:?([^\s\"]+)"
 _VALUE = rb"(?:(" + VALUE.pattern + rb")|(\S[^\r\n]*?))"
 
 CALL = re.compile(rb"\s(\d{1,18}|:nemesis)" + _REST + rb"[ \t]+" + _VALUE + rb"[ \t]*\r?$", re.MULTILINE | re.ASCII)
-"""An operation, which is the rest of its line, behind white space: process, type, function, and a plain value or whatever else is said."""
+"""An operation at the end of a line.  The groups are process, type, function, and either a plain value or other text."""
 
 TYPES = (b":invoke", b":ok", b":fail", b":info")
 
@@ -45,16 +42,16 @@ LINE = re.compile(
     + rb")?[ \t]*\r?\n?",
     re.ASCII,
 )
-"""A line with an operation of any process, which may have no value: all that stands before the type, and the rest as there."""
+"""A whole line with any process name and an optional value.  Group 1 is everything before the type, and the rest are as in `CALL`."""
 
 LOGGER = re.compile(rb".*(?:\s-\s+|\bjepsen[\w.]*:?\s+)", re.DOTALL)
-"""What a logger puts before the process: ends with a dash, or with its own name."""
+"""A logger's prefix, which ends with a dash or with the logger's name."""
 
 BEGINNING = re.compile(rb"^(?:\d{1,18}|:nemesis)[^\S\n]+:", re.MULTILINE)
 LIKE = re.compile(rb"\t:(?:invoke|ok|fail|info)(?:\s|\Z)")
 
 PROSE = re.compile(rb"[^\S\n]|[\[\](){}\",]")
-"""What the name of a client has not, unless there are tabs around it."""
+"""Characters that a process name may contain only in tab-separated lines."""
 
 CUT = "the file ends inside an operation: it seems to be truncated"
 CUT_LINE = re.compile(rb"jepsen\.util\s+-\s|\s:(?:invoke|ok|fail|info)\b")
@@ -63,26 +60,26 @@ BLOCK = 1 << 18
 NEMESIS, UNNAMED = b":nemesis", b"nil"
 
 Call: TypeAlias = tuple[bytes, bytes, bytes, bytes, bytes]
-"""What `CALL` finds."""
+"""The groups of one `CALL` match."""
 
 
 def is_log(head: bytes) -> bool:
-    """True if one of the first lines has an operation."""
+    """Return True if the start of a file contains a log line with an operation."""
     if CALL.search(b"\n" + head):
         return True
     logged = _is_logged(head)
-    return any(kind in head for kind in TYPES) and any(_operation(line, logged=logged) for line in head.splitlines(keepends=True))
+    return any(kind in head for kind in TYPES) and any(_parse_line(line, logged=logged) for line in head.splitlines(keepends=True))
 
 
 def _is_logged(text: bytes) -> bool:
-    """True if a logger wrote these lines, so that others may stand between operations."""
+    """Return True if the text comes from a Jepsen logger, in which case unrelated lines are expected."""
     return b"jepsen" in text
 
 
-def _operation(line: bytes, *, logged: bool) -> Call | None:
-    """The operation that is all of a line, whoever did it; None if there is none.
+def _parse_line(line: bytes, *, logged: bool) -> Call | None:
+    """Parse a line with any process name.  Return None if it is not an operation.
 
-    Without a logger it may as well say `invoke` for `:invoke`.
+    Without a logger's prefix, the colon of `:invoke` is optional.
     """
     match = LINE.fullmatch(line)
     if match is None:
@@ -95,15 +92,15 @@ def _operation(line: bytes, *, logged: bool) -> Call | None:
     if not name or (PROSE.search(name) and (logger or not tabs)) or (logged and not logger and not tabs):
         return None
     if not colon and (logger or not (tabs or name.isdigit())):
-        return None  # prose: `nothing ok here`
+        return None  # prose such as `nothing ok here`
     return name if name == NEMESIS else name.removeprefix(b":"), kind, function, value, rest
 
 
 def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
-    """The history in a Jepsen log.
+    """Read a history from a Jepsen log.  See `Recording` for `halt`.
 
     Raises:
-        ReadError: a line is wrong, or its operation cannot follow those before it.
+        ReadError: A line is malformed, or its operation is inconsistent with earlier ones.
     """
     recording = Recording(halt=halt)
     lines, odd = 1, False
@@ -117,35 +114,35 @@ def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes: this is no log", path, lines + block.count(b"\n"))
         text = b"\n" + block
         calls: Sequence[Call] = CALL.findall(text)
-        if odd := odd or _are_others(text, calls):
+        if odd := odd or _needs_line_parser(text, calls):
             _take_lines(recording, block, path, lines)
         elif wrong := _take(recording, calls):
             place, what = wrong
             found = next(islice(CALL.finditer(text), place, None))
             raise ReadError(what, path, lines + text.count(b"\n", 1, found.end()))
         lines += block.count(b"\n")
-        if last and CUT_LINE.search(last) and not CALL.search(b"\n" + last) and not _operation(last, logged=_is_logged(block)):
+        if last and CUT_LINE.search(last) and not CALL.search(b"\n" + last) and not _parse_line(last, logged=_is_logged(block)):
             raise ReadError(CUT, path, lines)
     if not recording.operations:
         raise ReadError(NO_OPERATION, path)
     return recording.history(path)
 
 
-def _are_others(text: bytes, calls: Sequence[Call]) -> bool:
-    """True if there may be other operations in a block than these, or others than they seem: `client 1` is more than a number."""
+def _needs_line_parser(text: bytes, calls: Sequence[Call]) -> bool:
+    """Return True if `CALL` may have missed an operation, or matched only the end of a name such as `client 1`."""
     return sum(map(text.count, TYPES)) > len(calls) or (not _is_logged(text) and len(BEGINNING.findall(text)) < len(calls))
 
 
 def _take_lines(recording: Recording, block: bytes, path: str, before: int) -> None:
-    """Take the operations in the lines of a block, of which so many are `before` it, one by one.
+    """Add a block's operations line by line.  `before` is the number of the block's first line.
 
     Raises:
-        ReadError: one is wrong, or cannot be understood.
+        ReadError: A line is malformed, or its operation is inconsistent with earlier ones.
     """
     logged = _is_logged(block)
     places, calls = [], []
     for place, line in enumerate(block.split(b"\n")):
-        call = _operation(line, logged=logged)
+        call = _parse_line(line, logged=logged)
         if call is None and (match := CALL.search(b"\n" + line)):
             process, kind, function, value, rest = match.groups(default=b"")
             call = process, kind, function, value, rest
@@ -162,7 +159,7 @@ def _take_lines(recording: Recording, block: bytes, path: str, before: int) -> N
 
 
 def _take(recording: Recording, calls: Sequence[Call]) -> tuple[int, str] | None:
-    """Take these operations; which is wrong, and what about it, if one is."""
+    """Add these operations.  Return the index and error message of the first invalid one, or None."""
     rows = _rows(calls)
     at = 0
     while at < len(calls):
@@ -182,14 +179,14 @@ def _take(recording: Recording, calls: Sequence[Call]) -> tuple[int, str] | None
 
 
 def _rows(calls: Sequence[Call]) -> Rows:
-    """All that is plain: operations of clients with a function, and a value that is one."""
+    """Convert matches to columns.  Those that need `_take_one` get the kind `OTHER`."""
     if not calls:
         return NO_ROWS
     processes, kinds, functions, said, rest = zip(*calls, strict=True)
     codes = bytearray(map(KINDS.__getitem__, kinds))
     if any(rest) or FAIL in codes or INFO in codes or NEMESIS in processes or UNNAMED in functions:
         for place, (process, _kind, function, value, _other) in enumerate(calls):
-            # A keyword is no value where an operation did not end well, but says why.
+            # In a failed or unknown operation, a keyword is the reason and not the value.
             reason = codes[place] in (FAIL, INFO) and value[:1] == b":"
             if (not value and _other) or reason or process == NEMESIS or function == UNNAMED:
                 codes[place] = OTHER
@@ -200,14 +197,14 @@ def _rows(calls: Sequence[Call]) -> Rows:
 
 
 def _take_one(recording: Recording, process: bytes, kind: bytes, function: bytes, plain: bytes, rest: bytes) -> None:
-    """Take any operation.
+    """Add one operation of any form.
 
     Raises:
-        ValueError: it cannot be; says why.
+        ValueError: It is malformed or inconsistent with earlier ones.
     """
     said = (plain or rest).decode() or "nil"
     if process == NEMESIS:
-        recording.disturb(kind.decode(), function.decode(), _told(said))
+        recording.disturb(kind.decode(), function.decode(), _nemesis_value(said))
         return
     value, reason = _value_and_reason(said)
     name = None if function == UNNAMED else function.decode()
@@ -218,10 +215,10 @@ def _take_one(recording: Recording, process: bytes, kind: bytes, function: bytes
 
 
 def _value_and_reason(text: str) -> tuple[Value, str | None]:
-    """The last fields of a line: a value, or a keyword that says why there is none; then perhaps the reason.
+    """Split the end of a line into the value and an optional reason.  A leading keyword is the default reason.
 
     Raises:
-        ValueError: there is no value; says why.
+        ValueError: The text does not start with an EDN value.
     """
     values = parse_values(text.partition("\t")[0])
     reason = text.partition("\t")[2].strip() or (render(values[1]) if len(values) > 1 else "")
@@ -230,8 +227,8 @@ def _value_and_reason(text: str) -> tuple[Value, str | None]:
     return values[0], reason.removeprefix(":") or None
 
 
-def _told(text: str) -> Value:
-    """What the nemesis says it did; prose, if it is no single value."""
+def _nemesis_value(text: str) -> Value:
+    """Parse the value of a nemesis operation.  Return the raw text if it is not a single EDN value."""
     said = text.partition("\t")[0]
     try:
         values = parse_values(said)

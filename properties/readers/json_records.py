@@ -1,14 +1,13 @@
-"""Histories in JSON as people have them: Jepsen's operations, one map per line, or all in one array, as elle-cli reads them.
+"""Read Jepsen operations in JSON, either one per line or in one array as elle-cli expects::
 
     {"process":0,"type":"invoke","f":"txn","value":[["append","x",1],["r","y",null]],"time":12000,"index":0}
 
-The fields are those of Jepsen's EDN with the same meaning: `time` is in nanoseconds, `f` may be missing where it is `txn`, the process
-`nemesis` is no client; they may have other names (see `events`).  Objects in values become pairs of key and value, as EDN's maps do,
-except our own `{"$bytes": ...}` and its like.  Lines are decoded by msgspec; an array, or maps over several lines, by the standard
-library, which can begin in the middle of a text, so that neither needs more memory than its largest element.
+The fields mean the same as in EDN, and `events` translates other names.  `time` is in nanoseconds, `f` defaults to `txn`, and the process
+`nemesis` is not a client.  Objects inside values become (key, value) pairs, except for tagged values such as `{"$bytes": ...}`.  msgspec
+decodes one-line records, and `json_stream` decodes arrays and multi-line records.
 
-Fields that nobody knows may matter, wherever in a file they first stand.  msgspec refuses them, at no cost; so each is noticed once, and
-from then on decoded with the others, as far as somebody has to look at it.
+An unknown field may first appear anywhere in a file.  The msgspec decoder rejects it at no extra cost, and is then rebuilt to include that
+field.
 """
 
 from __future__ import annotations
@@ -42,94 +41,94 @@ BLOCK = 1 << 18
 
 
 MOST_OTHERS = 64
-"""So many fields of other names are decoded together with the usual ones."""
+"""The most extra fields that the fast decoder is extended with."""
 
 ROLES = "key, value or type"
 
 
 class Records(Protocol):
-    """Maps one by one: the elements of an array, or the rows of a table.  `line` is where the last one begins."""
+    """An iterable of records, such as array elements or table rows, that tracks its position in the file."""
 
     @property
     def line(self) -> int:
-        """From 1."""
+        """The one-based line on which the last record begins."""
 
     def __iter__(self) -> Iterator[dict[str, object]]: ...
 
     def error(self, what: str) -> ReadError:
-        """The error for something wrong with the last one."""
+        """Return a `ReadError` located at the last record."""
 
 
 def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None) -> History:
-    """The history in a file of JSON maps, whose `ignored` fields mean nothing.
+    """Read a history from JSON objects.  See `read_history` for `gaps` and `ignored`, and `Recording` for `halt`.
 
     Raises:
-        ReadError: it is not JSON, an element is no operation, or one cannot follow those before it.
+        ReadError: The text is not JSON, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
     head = file.peek(LOOKED_AT)[:LOOKED_AT]
     first = [*_readable(first_elements(head, path))]
     if are_spans(first):
         return read_spans(Elements(file.read(BLOCK), file, path), path, ignored=ignored, halt=halt)
-    # Not peeked at: the first line may be longer than a buffer.
+    # Read instead of peeking, because the first line may be longer than the buffer.
     line = file.readline(LONGEST_LINE)
     try:
         decoded = msgspec.json.decode(line)
-        whole = isinstance(decoded, dict) and not _wrapped(decoded)
+        whole = isinstance(decoded, dict) and not _wrapper_field(decoded)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         whole = False
     if not whole:
         return read_records(Elements(line, file, path), first, path, gaps=gaps, ignored=ignored, halt=halt)
     recording, strangers = Recording(gaps=gaps, halt=halt), Strangers(ignored)
-    refuse_other_keys(_named(first, ignored), path)
+    refuse_other_keys(_with_standard_names(first, ignored), path)
     Lines(recording, strangers, path).read(line, file)
-    return _finished(recording, strangers, first, path)
+    return _finish(recording, strangers, first, path)
 
 
 def read_records(
     records: Records, first: Sequence[dict[str, object]], path: str, *, gaps: bool, ignored: Collection[str], halt: int | None
 ) -> History:
-    """The history in some records of events, of which these are the `first`.
+    """Read a history from event records.  `first` holds the first few, which are searched for misnamed fields.
 
     Raises:
-        ReadError: one is no operation, or cannot follow those before it.
+        ReadError: A record is not an operation, or is inconsistent with earlier ones.
     """
     recording, strangers = Recording(gaps=gaps, halt=halt), Strangers(ignored)
-    refuse_other_keys(_named(first, ignored), path)
+    refuse_other_keys(_with_standard_names(first, ignored), path)
     events = Events(recording, strangers)
     for element in records:
         try:
             take(events.named(element), recording)
         except ValueError as wrong:
-            inner = _wrapped(element)
+            inner = _wrapper_field(element)
             what = f"this is no operation; if those are in its field {inner}, put that list alone into a file" if inner else str(wrong)
             raise records.error(what) from None
-    return _finished(recording, strangers, first, path)
+    return _finish(recording, strangers, first, path)
 
 
-def _finished(recording: Recording, strangers: Strangers, first: Sequence[dict[str, object]], path: str) -> History:
-    """The history, if nothing that matters was passed over."""
+def _finish(recording: Recording, strangers: Strangers, first: Sequence[dict[str, object]], path: str) -> History:
+    """Return the history, after checking that it is not empty and that no significant field was skipped."""
     if not recording.operations:
         raise ReadError(NO_OPERATION, path)
-    refuse_other_names(recording.silent, _named(first, strangers.ignored), path)
+    refuse_other_names(recording.silent, _with_standard_names(first, strangers.ignored), path)
     strangers.refuse(path, ROLES)
     return recording.history(path)
 
 
 def _readable(elements: Iterable[dict[str, object]]) -> Iterator[dict[str, object]]:
-    """The maps before the first that cannot be read."""
+    """Yield elements until one cannot be parsed."""
     with suppress(ReadError):
         yield from elements
 
 
-def _named(elements: Iterable[dict[str, object]], ignored: Collection[str]) -> Iterator[dict[Any, object]]:
-    """These maps without what is ignored; their fields also have their usual names."""
+def _with_standard_names(elements: Iterable[dict[str, object]], ignored: Collection[str]) -> Iterator[dict[Any, object]]:
+    """Yield the records without ignored fields, and with both their original and their standard field names."""
     events = Events(Recording(), Strangers(ignored))
     for element in elements:
         yield {name: one for name, one in element.items() if name not in ignored} | events.named(element)
 
 
 class Plain(msgspec.Struct, gc=False, forbid_unknown_fields=True):
-    """An operation as it mostly is."""
+    """An event record with only standard fields and shallow values."""
 
     process: int | str
     type: str
@@ -143,22 +142,22 @@ class Plain(msgspec.Struct, gc=False, forbid_unknown_fields=True):
 
 
 class Lines:
-    """Reads maps in lines of their own: blocks of them together, as far as they are plain."""
+    """A reader of one-line JSON records that decodes plain blocks in bulk."""
 
     def __init__(self, recording: Recording, strangers: Strangers, path: str) -> None:
         self._recording = recording
-        self._strangers = strangers
+        self._unknown_fields = strangers
         self._events = Events(recording, strangers)
         self._path = path
         self._others: dict[str, bool] = {}
-        """Fields of other names that were met, and whether somebody has to look at what they say."""
+        """The extra fields seen so far, each mapped to whether its values need inspecting."""
         self._decode: Callable[[bytes], Any] = msgspec.json.Decoder(Plain).decode
 
     def read(self, first: bytes, file: BinaryIO) -> None:
-        """Take all operations, of which the `first` line was read already.
+        """Add all operations, starting with the `first` line, which the caller has already read.
 
         Raises:
-            ReadError: there is none in a line, or it cannot follow those before it.
+            ReadError: A line is not an operation, or is inconsistent with earlier ones.
         """
         block, number = first, 0
         while block:
@@ -172,20 +171,20 @@ class Lines:
                     continue
                 at = self._recording.extend(rows, at, plain)
                 if at < plain:
-                    rows = NO_ROWS  # something is unusual, and may be so again
+                    rows = NO_ROWS  # the bulk path stopped early, so continue line by line
             number += len(lines)
             block = file.read(BLOCK)
             if block[-1:] != b"\n":
                 block += file.readline(LONGEST_LINE)
 
     def rows(self, block: bytes, lines: Sequence[bytes]) -> Rows:
-        """The operations in the lines of a block; `OTHER` where one, and none where any, has to be looked at by itself."""
-        if ESCAPED_OR_OURS.search(block) or not self._strangers.ignored.isdisjoint(PLAIN):
+        """Decode a block into columns, marking lines that need individual parsing as `OTHER`.  Return `NO_ROWS` if all lines need it."""
+        if ESCAPED_OR_OURS.search(block) or not self._unknown_fields.ignored.isdisjoint(PLAIN):
             return NO_ROWS
         try:
-            plain = self._decoded(lines)
+            plain = self._decode_lines(lines)
             times, indices = _numbers([one.time for one in plain]), _numbers([one.index for one in plain])
-        except (ValueError, RecursionError):  # of msgspec, too
+        except (ValueError, RecursionError):  # includes msgspec's errors
             return NO_ROWS
         names = {process: str(process) for process in dict.fromkeys(one.process for one in plain)}
         kinds = bytearray(OTHER if one.process == NEMESIS else KINDS.get(one.type, OTHER) for one in plain)
@@ -205,11 +204,11 @@ class Lines:
             indices,
         )
 
-    def _decoded(self, lines: Sequence[bytes]) -> list[Any]:
-        """The operations in these lines, if all are plain but for fields of other names.
+    def _decode_lines(self, lines: Sequence[bytes]) -> list[Any]:
+        """Decode plain lines, extending the decoder when it meets new fields.
 
         Raises:
-            ValueError: they are not.
+            ValueError: A line is not plain.
         """
         while True:
             try:
@@ -219,14 +218,14 @@ class Lines:
                     raise
 
     def _learn(self, lines: Sequence[bytes]) -> bool:
-        """Have the other fields of these lines decoded from now on; False if there are none, or too many."""
+        """Extend the decoder with the new fields in these lines.  Return False if there are none or too many."""
         shapes = {(*msgspec.json.decode(line),): None for line in lines if line.strip()}
         names = dict.fromkeys(chain.from_iterable(shapes))
         others = [name for name in names if name not in PLAIN and name not in self._others]
         if not others or len(self._others) + len(others) > MOST_OTHERS:
             return False
         for name in others:
-            self._others[name] = not (self._strangers.is_harmless(name) and all(is_usual(one) for one in shapes if name in one))
+            self._others[name] = not (self._unknown_fields.is_harmless(name) and all(is_usual(one) for one in shapes if name in one))
         fields = [
             (f"other_{place}", object if looked_at else msgspec.Raw, msgspec.field(default=None, name=name))
             for place, (name, looked_at) in enumerate(self._others.items())
@@ -236,10 +235,10 @@ class Lines:
         return True
 
     def _take_line(self, line: bytes, number: int) -> None:
-        """Take the operation in a line.
+        """Parse and add one line.
 
         Raises:
-            ReadError: there is none, or it cannot follow those before it.
+            ReadError: The line is not an operation, or is inconsistent with earlier ones.
         """
         if len(line) >= LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", self._path, number)
@@ -247,7 +246,7 @@ class Lines:
             take(self._events.named(_map_of(msgspec.json.decode(line))), self._recording)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if line.strip():
-                raise ReadError(_fault(line, error), self._path, number) from None
+                raise ReadError(_describe_error(line, error), self._path, number) from None
         except RecursionError:
             raise ReadError(f"more than {DEEPEST} brackets are nested", self._path, number) from None
         except ValueError as error:
@@ -264,15 +263,15 @@ PLAIN = frozenset(field.encode_name for field in msgspec.structs.fields(Plain))
 
 
 def _column(column: list[Value]) -> list[Value] | None:
-    """None if there is nothing in it."""
+    """Return the column, or None if all its entries are None."""
     return None if column.count(None) == len(column) else column
 
 
 def _numbers(column: list[int | None]) -> list[int] | None:
-    """None if there is nothing in it.
+    """Return the column, or None if all its entries are None.
 
     Raises:
-        ValueError: there is not one everywhere, or one is negative.
+        ValueError: Only some entries are None, or one is negative.
     """
     if column.count(None) == len(column):
         return None
@@ -283,12 +282,12 @@ def _numbers(column: list[int | None]) -> list[int] | None:
 
 
 ESCAPED_OR_OURS = re.compile(OWN.encode() + rb"|\\/|\\u00[2-7]")
-"""Fields of our own, and any that may be one when its letters are no longer escaped."""
+"""Matches Killpoint's own field prefix, and any escape sequence that could hide it."""
 
 KINDS = {"invoke": INVOKE, "ok": OK, "fail": FAIL, "info": INFO}
 
 
-def _fault(line: bytes, error: Exception) -> str:
+def _describe_error(line: bytes, error: Exception) -> str:
     try:
         line.decode()
     except UnicodeDecodeError:
@@ -296,8 +295,8 @@ def _fault(line: bytes, error: Exception) -> str:
     return f"{error}" if line[-1:] == b"\n" else "the file ends here: it seems to be truncated"
 
 
-def _wrapped(element: Mapping[str, object]) -> str | None:
-    """The name of the field of this map that has a list of maps, if it is no operation itself."""
+def _wrapper_field(element: Mapping[str, object]) -> str | None:
+    """Return the field that holds a list of objects, if this object is a wrapper and not an operation."""
     if "process" in element or "type" in element:
         return None
     return next((name for name, one in element.items() if isinstance(one, list) and one and isinstance(one[0], dict)), None)

@@ -1,6 +1,6 @@
-"""JSON maps one after another, in an array or not, taken from a stream.
+"""Stream JSON objects from an array or a plain sequence.
 
-The standard library can begin in the middle of a text, so no more is in memory than the largest element.
+`json.JSONDecoder.raw_decode` can start in the middle of a string, so memory is bounded by one block or the largest element.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ TOO_LONG = "integer string conversion"
 
 
 def first_elements(head: bytes, path: str) -> Iterator[dict[str, object]]:
-    """The maps in the beginning of a file that could be read."""
+    """Iterate over the objects in the first bytes of a file.  A cut-off last object raises `ReadError`."""
     return iter(Elements(head, io.BytesIO(), path))
 
 
 class Elements:
-    """The maps in a file, which is an array of them, or has one after another wherever lines end.
+    """An iterator over the objects in a JSON array or sequence, regardless of line breaks.
 
     Raises:
-        ReadError: when the next is taken: there is something else.
+        ReadError: During iteration, if the file contains anything else.
     """
 
     def __init__(self, first: bytes, file: BinaryIO, path: str) -> None:
@@ -70,18 +70,18 @@ class Elements:
 
     @property
     def line(self) -> int:
-        """Where the element that was taken last begins."""
+        """The line on which the last element begins."""
         if self._began > self._counted:
             self._lines += self._text.count("\n", self._counted, self._began)
             self._counted = self._began
         return self._lines
 
     def error(self, what: str, at: int | None = None) -> ReadError:
-        """The error for something wrong with the element that was taken last, or just there."""
+        """Return a `ReadError` located at the last element, or at offset `at` of the buffer."""
         return ReadError(what, self._path, self.line + (0 if at is None else self._text.count("\n", self._began, at)))
 
     def _skip(self) -> bool:
-        """Go to the next element; False if there is none."""
+        """Advance to the next element.  Return False at the end of the file."""
         while True:
             match = BETWEEN.match(self._text, self._at)
             self._at = self._began = match.end() if match else self._at
@@ -91,7 +91,7 @@ class Elements:
                 return False
 
     def _element(self) -> dict[str, object]:
-        """Take the map that begins here."""
+        """Decode the object at the current position."""
         while True:
             try:
                 made, self._at = self._scan(self._text, self._at)
@@ -110,10 +110,10 @@ class Elements:
                 return made
 
     def _read(self) -> bool:
-        """Have more text; False at the end of the file."""
+        """Read more text.  Return False at the end of the file."""
         if not self._more:
             return False
-        # As much again as there is left, so that a long element is not tried too often.
+        # Double the buffer, so that a long element is parsed only a few times.
         data = self._file.read(max(BLOCK, len(self._text) - self._at))
         self._lines += self._text.count("\n", self._counted, self._at)
         self._text = self._text[self._at :]
@@ -135,10 +135,10 @@ def _constant(name: str) -> float:
 
 
 def value_of(value: object, depth: int = 0) -> Value:
-    """What a history has for a value of JSON.
+    """Convert decoded JSON to a history value.  Arrays become tuples, and objects become sorted tuples of pairs.
 
     Raises:
-        ValueError: it is none, or nested too deeply.
+        ValueError: A tagged value is invalid, or the nesting is too deep.
     """
     if depth > DEEPEST:
         raise ValueError(f"more than {DEEPEST} brackets are nested")

@@ -1,13 +1,16 @@
-"""Our own format for histories: JSON Lines, one event per line after a header.
+"""Read and write Killpoint's own history format: JSON Lines with a header and then one event per line::
 
     {"format":"killpoint-history","version":1,"events":2}
     {"type":"invoke","index":0,"time":0.1,"process":"c1","operation":0,"function":"write","argument":3}
     {"type":"complete","index":1,"time":0.14,"process":"c1","operation":0,"outcome":"ok"}
 
-JSON has fewer types than a history: tuples are arrays; bytes are `{"$bytes": "hexadecimal"}`; infinities and NaN are
-`{"$float": "inf"}`; integers of more than 63 bits `{"$int": "digits"}`; fractions `{"$ratio": "1/3"}`; frozen structs become arrays
-of their fields (and come back as tuples).  `events` lets a reader notice
-a file that lost its end; it may be left out of files made by hand.
+The optional `events` count lets a reader detect truncation.  Types that JSON lacks are encoded as follows:
+
+- Tuples and frozen structs are arrays, and are read back as tuples.
+- Bytes are `{"$bytes": "00ff"}`.
+- Infinities and NaN are `{"$float": "inf"}`.
+- Integers of more than 63 bits are `{"$int": "digits"}`.
+- Fractions are `{"$ratio": "1/3"}`.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ LARGEST_INTEGER = 1 << 63
 
 
 class Header(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The first line."""
+    """The first line of a history file."""
 
     format: Literal["killpoint-history"]
     version: int
@@ -46,10 +49,16 @@ class Header(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def encode_history(history: Iterable[Event]) -> bytes:
-    """A history as JSON Lines.
+    """Encode a history in Killpoint's JSON Lines format.
+
+    Args:
+        history: The events to encode.
+
+    Returns:
+        The file's content.
 
     Raises:
-        HistoryError: a value cannot be written (it is no value of a history).
+        HistoryError: A value has an unsupported type.
     """
     events = [*history]
     encoder = msgspec.json.Encoder()
@@ -64,23 +73,27 @@ def encode_history(history: Iterable[Event]) -> bytes:
 
 
 def write_history(history: Iterable[Event], path: str | Path) -> None:
-    """Write a history to a file, atomically: the file is either as it was or whole.
+    """Write a history to a file atomically, in Killpoint's JSON Lines format.
+
+    Args:
+        history: The events to write.
+        path: The file to create or replace.
 
     Raises:
-        HistoryError: a value cannot be written.
-        OSError: the file cannot.
+        HistoryError: A value has an unsupported type.
+        OSError: The file cannot be written.
     """
     write_whole(path, [encode_history(history)])
 
 
 def looks_like_ours(head: bytes) -> bool:
-    """True if a file that begins like this says that it is in our format, of whatever version."""
+    """Return True if the first line looks like the header of this format, in any version."""
     first = head[:LONGEST_HEADER].split(b"\n", 1)[0]
     return first.lstrip()[:1] == b"{" and b'"format"' in first and FORMAT.encode() in first
 
 
 def lacks_header(head: bytes) -> bool:
-    """True if a file begins with an event of ours."""
+    """Return True if the first line is an event in this format instead of a header."""
     try:
         msgspec.json.decode(head.lstrip().split(b"\n", 1)[0], type=Event)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -89,10 +102,18 @@ def lacks_header(head: bytes) -> bool:
 
 
 def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
-    """The history in a file in our format.  `halt` is the number of an operation at which to stop.
+    """Read a history in Killpoint's JSON Lines format.
+
+    Args:
+        file: A binary file, positioned at the header.
+        path: The file's name for error messages.
+        halt: The position of an operation at which to raise `ReadError`.  `line_of` uses this to find its line.
+
+    Returns:
+        The history.
 
     Raises:
-        ReadError: a line is wrong, the version is newer, events are missing, or they make no history.
+        ReadError: A line is invalid, the version is too new, events are missing, or the events are inconsistent.
     """
     expected = _header(file, path).events
     decoder = msgspec.json.Decoder(Event)
@@ -105,11 +126,11 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
         if len(line) == LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", path, number)
         try:
-            event = _valued(decoder.decode(line))
+            event = _restore_values(decoder.decode(line))
             rules.follow(event)
             if isinstance(event, Invoke) and len(columns.functions) == halt:
                 break
-            _keep(event, columns, slots)
+            _append_event(event, columns, slots)
         except msgspec.ValidationError as error:
             hint = f": an outcome is {OUTCOMES}" if str(error).endswith("`$.outcome`") else ""
             raise ReadError(f"this is no event: {error}{hint}", path, number) from None
@@ -129,8 +150,8 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
     return Recorded(columns)
 
 
-def _keep(event: Event, columns: Columns, slots: dict[str, int]) -> None:
-    """Put an event into columns; `slots` has the place of what each process does."""
+def _append_event(event: Event, columns: Columns, slots: dict[str, int]) -> None:
+    """Append an event to the columns.  `slots` maps each process to the slot of its latest operation."""
     if event.time < 0:
         raise ValueError(f"event {event.index} is at {event.time} s, before the beginning of time")
     if isinstance(event, Invoke):
@@ -187,10 +208,10 @@ def _plain_event(event: Event) -> dict[str, object]:
 
 
 def plain(value: Value) -> object:
-    """A value in terms of JSON.
+    """Convert a history value to one that JSON can encode.
 
     Raises:
-        HistoryError: it is no value of a history.
+        HistoryError: The value has an unsupported type.
     """
     if value is None or isinstance(value, bool | str):
         return str(value) if isinstance(value, str) else value
@@ -211,8 +232,8 @@ def plain(value: Value) -> object:
     raise HistoryError(f"{render(value)} ({type(value).__name__}) is no value of a history, so it cannot be written")
 
 
-def _valued(event: Event) -> Event:
-    """The event with its values as they were before JSON."""
+def _restore_values(event: Event) -> Event:
+    """Return the event with its JSON arrays and tagged objects converted back to history values."""
     if isinstance(event, Invoke):
         return msgspec.structs.replace(event, argument=_value(event.argument)) if _compound(event.argument) else event
     if isinstance(event, Complete):

@@ -1,9 +1,8 @@
-"""On which lines of a file operations begin: for people who are told of a few operations, and look for them.
+"""Find the lines on which operations begin, so that a verdict can point into the file.
 
-Reading a long history anew would take as long as judging it.  But where each record has lines of its own, and only invocations say
-`invoke`, the n-th line that does is where the n-th operation begins; counting a word takes a tenth of a second for a hundred
-megabytes.  If there are not as many such lines as operations, nothing is said.  Where no record says `invoke`, and the file is short, it
-is read anew.
+Parsing a long file again would take as long as checking it.  Instead, the n-th occurrence of the `invoke` marker is taken as the start of
+operation n, which costs about 0.1 s per 100 MB.  No lines are reported if the number of markers differs from the number of operations.  A
+short file without markers is parsed again.
 """
 
 from __future__ import annotations
@@ -21,16 +20,22 @@ __all__ = ["lines_of"]
 BLOCK = 1 << 20
 
 WORDS = re.compile(rb':invoke\b|"type"\s*:\s*"invoke"')
-"""How a record of any of our formats says that an operation begins."""
+"""The markers of an invocation in the supported formats."""
 
 SHORT = 1 << 20
-"""Bytes."""
+"""The size in bytes up to which a file without markers is parsed again."""
 
 
 def lines_of(path: str | Path, numbers: Iterable[int], count: int) -> dict[int, int]:
-    """The lines, from 1, at which these of the `count` operations of a history begin, by their numbers from 0; empty if that is not sure.
+    """Find the lines on which operations begin.  Cost: one pass over the file, usually without parsing.
 
-    Cost: one pass over the file, without taking records apart.
+    Args:
+        path: The history file.
+        numbers: The zero-based positions of the operations.
+        count: The total number of operations in the history.
+
+    Returns:
+        The one-based line for each position, or an empty dictionary if the lines cannot be determined reliably.
     """
     every = wanted = sorted({*numbers})
     found: dict[int, int] = {}
@@ -51,7 +56,7 @@ def lines_of(path: str | Path, numbers: Iterable[int], count: int) -> dict[int, 
                 size += len(block)
     except ReadError:
         return {}
-    # Operations that share a line are not found by its number.
+    # Line numbers are useless if operations share lines, hence `count <= lines`.
     if not word and count <= lines and size <= SHORT:
         anew = ((number, line_of(path, number)) for number in every)
         return {number: line for number, line in anew if line is not None}
@@ -59,7 +64,7 @@ def lines_of(path: str | Path, numbers: Iterable[int], count: int) -> dict[int, 
 
 
 def _line_within(block: bytes, word: bytes, number: int) -> int:
-    """How many lines end before the `number`-th of these words."""
+    """Count the newlines before occurrence `number` of `word`, counting from zero."""
     place = -1
     for _ in range(number + 1):
         place = block.index(word, place + 1)

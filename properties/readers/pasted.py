@@ -13,7 +13,7 @@ __all__ = ["Cleaned"]
 
 BLOCK = 1 << 18
 LONGEST_STRING = 1 << 24
-"""A longer unfinished string is passed on as it is, for the reader to refuse."""
+"""An unterminated string longer than this is passed on unchanged, and the parser rejects it."""
 
 _SPACES = "\u00a0\u2002\u2003\u2007\u2008\u2009\u200a\u202f\u3000"
 _INVISIBLE = "\u00ad\u200b\u200e\u200f\u2060\ufeff"

@@ -1,21 +1,16 @@
-"""From recorded operations to a history: what Jepsen's logs, EDN and JSON have in common.
+"""Build a history from (process, type, function, value) records.  The log, EDN, JSON and CSV readers all use this.
 
-`Recording` takes records (process, type, function, value) in the order of the file and checks each as it comes, so that an error
-names its line.
+`Recording` validates each record as it arrives, so that an error can name its line.  The rules are:
 
-- **Order.**  The order of the file is the order of events.  Where records give times but no indices, a completion and an
-  invocation at the very same time are concurrent (intervals are closed), so within such an instant invocations come first.
-  Indices must rise one by one: where one is missing, so is an operation, and without it a verdict would be a guess; unless somebody
-  says that operations were left out on purpose (`gaps`), as in the part of a history that is about one key.
-- **Times** are for people: recorders take them in several threads, so one that runs backwards is raised to the one before, unless the order
-  of the file cannot be right (see `clocks`).
-- **Processes** go by their names or numbers.  After `info` a process is spent; where a file lets it go on regardless, the name
-  gets a suffix: `4`, `4/2`, `4/3`.
-- **Invocations** may be missing where all operations are transactions; see `completions`.
-- **The nemesis** is no client: what it does becomes incidents, one for each record, since its operations come in no pairs.
-- **Arguments** that stand only where operations end are theirs all the same; see `late`.
-- **Results** that only echo an argument say nothing; where `put` or `append` do, they are dropped.
-- **Our own names.**  What Jepsen has no word for, our writers put into fields of their own namespace (`OWN`), which others ignore.
+- **Order.**  Events are in file order.  If records have times but no indices, events with the same timestamp are concurrent.
+- **Indices** must be consecutive, because a missing operation could change the verdict.  `gaps` allows deliberate omissions.
+- **Times** that run backwards are raised to the previous time, unless they contradict the order (see `timestamps`).
+- **Processes** that continue after `info` get a new name: `4`, `4/2`, `4/3`.
+- **Invocations** may be absent if all operations are transactions (see `repair_invocations`).
+- **Nemesis** records become incidents, one per record, because they are not paired.
+- **Arguments** that appear only in the completion are recovered (see `repair_arguments`).
+- **Results** of `put` and `append` that only repeat the argument are dropped.
+- **Extra fields** with the prefix `OWN` hold the data that Killpoint's writers cannot express in Jepsen's fields.
 """
 
 from __future__ import annotations
@@ -45,15 +40,15 @@ __all__ = [
 NEMESIS = "nemesis"
 OWN = "killpoint/"
 PROCESS, ARGUMENT, RESULT, HOST, DETAIL = (OWN + name for name in ("process", "argument", "result", "host", "detail"))
-"""Fields of our own: the name of a process that is no number, an argument or result that is not the value, an incident's host and
-detail."""
+"""Killpoint's extra fields: a non-numeric process name, an argument or result that differs from `value`, and an incident's host and detail.
+"""
 
 NO_OPERATION = "there is no operation of a client in this file"
 
 ENDINGS = {"ok": OK, "fail": FAIL, "info": INFO}
 NANOSECONDS = 1e9
 BEGINNINGS, SUCCESSES = (bytes(kind == chosen for kind in range(256)) for chosen in (INVOKE, OK))
-"""Tables for `translate`: which kinds of records are invocations, and which ended ok."""
+"""Tables for `bytes.translate` that mark invocations and `ok` completions."""
 
 DRAIN = "drain"
 TRANSACTION = "txn"
@@ -63,10 +58,11 @@ ABSENT = object()
 
 
 class Recording:
-    """Records in the order of the file; `history` makes them one.  `halt` is the number of an operation at which to stop: to find its line.
+    """A builder that takes records in file order and produces a `History`.
 
-    Raises:
-        ValueError: from `add`: the record cannot follow those before it; says why.
+    Args:
+        gaps: Whether indices may be missing.
+        halt: The position of an operation at which to raise `ValueError`.  `line_of` uses this to find its line.
     """
 
     def __init__(self, *, gaps: bool = False, halt: int | None = None) -> None:
@@ -76,44 +72,45 @@ class Recording:
         self._last_index: int | None = None
         self._numbered = False
         self.dated = False
-        """Whether somebody knows that times are nanoseconds; then they come one by one."""
+        """Whether a `Clock` is converting times to nanoseconds.  Records with times must then be added one by one."""
         self.closed = True
-        """Whether what ended and what began at the very same time were concurrent."""
+        """Whether events with the same timestamp count as concurrent."""
         self._names: dict[str, str] = {}
         self._taken: dict[str, str] = {}
-        self._lives: dict[str, int] = {}
-        self._spoken: dict[str, str] = {}
+        self._incarnations: dict[str, int] = {}
+        self._functions: dict[str, str] = {}
         self._open: dict[str, int] = {}
         self._draining: dict[str, int] = {}
         self._uninvoked = 0
         self.silent = ["invoke", "ok"]
-        """Types of records of which none had a value so far."""
-        self._told: set[int] = set()
-        """The places of operations whose argument stands in a field of its own, so that it is not missing if it is nil."""
+        """The record types for which no value has been seen yet."""
+        self._explicit_arguments: set[int] = set()
+        """The slots of operations with an explicit `ARGUMENT` field, whose nil argument must not be filled in."""
         self._nameless = Nameless()
         self._columns = Columns(NANOSECONDS, times=cast("array[float]", array("q")))
 
     @property
     def operations(self) -> int:
-        """How many there are so far."""
+        """The number of operations so far."""
         return len(self._columns.functions)
 
     @property
     def latest(self) -> float:
-        """The time of the last record; 0 if there is none."""
+        """The time of the last record, or 0 if there is none."""
         return self._columns.times[-1] if self._columns.times else 0
 
     def asked(self, process: str) -> Value:
-        """What the open operation of a process was given; None if there is none."""
+        """Return the argument of the process's open operation, or None."""
         slot = self._open.get(process)
         return None if slot is None else self._columns.arguments[slot]
 
     def name_one(self, kind: str, function: str | None, value: Value, key: Value = None) -> str | None:
-        """A name for the process of a record without one; None if it needs one: others have one, it matters who calls this, or nothing
-        was invoked that ends here.
+        """Return a synthetic process name for a record that has no process.
+
+        Return None if the record needs a real one: other records have a process, the function belongs to a lock, or no invocation matches.
 
         Raises:
-            ValueError: several may end here.
+            ValueError: Several open operations match this completion.
         """
         if self._nameless.count < self.operations or function in OWNED:
             return None
@@ -136,7 +133,11 @@ class Recording:
         index: int | None = None,
         own: Value = ABSENT,
     ) -> None:
-        """Take the next record; `time` is in nanoseconds, `own` an argument or result that stands beside the value."""
+        """Add the next record.  `time` is in nanoseconds, and `own` is an explicit argument or result that overrides `value`.
+
+        Raises:
+            ValueError: The record is invalid or inconsistent with earlier ones.
+        """
         columns = self._columns
         if index is not None:
             self._check_index(index)
@@ -145,7 +146,7 @@ class Recording:
         elif not TIMELESS <= time < LATEST:
             raise ValueError(f"the time of an operation is a number of nanoseconds since the beginning, and not {render(time)}")
         if function is None:
-            function = self._implied(value)
+            function = self._infer_function(value)
         if key is not None:
             columns.keyed = True
         if kind in self.silent and (value is not None or own is not ABSENT):
@@ -164,14 +165,14 @@ class Recording:
             self._open[process] = slot = self._begin(process, function, argument_of(function, key, value) if own is ABSENT else own)
             columns.kinds.append(INVOKE)
             if own is not ABSENT:
-                self._told.add(slot)
+                self._explicit_arguments.add(slot)
         else:
             ending = ENDINGS.get(kind)
             if ending is None:
                 raise ValueError(f"the type of an operation is invoke, ok, fail or info, not {render(kind)}")
             open_slot = self._open.pop(process, None)
             if open_slot is None and function == DRAIN:
-                open_slot, value = self._draining.pop(process, None), None  # its dequeues have what came out
+                open_slot, value = self._draining.pop(process, None), None  # its dequeues already hold the drained values
             if open_slot is None and function == TRANSACTION and self._uninvoked == self.operations:
                 self._uninvoked += 1
                 open_slot = self._begin(process, function, argument_of(function, key, value))
@@ -195,38 +196,38 @@ class Recording:
         columns.times.append(time)
 
     def _begin(self, process: str, function: str, argument: Value) -> int:
-        """Enter an operation, and say at which place it is."""
+        """Append a new operation and return its slot."""
         columns = self._columns
         slot = len(columns.functions)
         if slot == self._halt:
             raise ValueError("here begins the operation that was looked for")
-        columns.processes.append(self._names.get(process) or self._enter(process))
-        columns.functions.append(self._spoken.get(function) or self._speak(function))
+        columns.processes.append(self._names.get(process) or self._name_process(process))
+        columns.functions.append(self._functions.get(function) or self._intern_function(function))
         columns.arguments.append(argument)
         columns.results.append(None)
         return slot
 
     def extend(self, rows: Rows, start: int, stop: int) -> int:
-        """Take the records of `rows` from `start` to `stop`, as far as all is well, and say where that ends.
+        """Add `rows[start:stop]` in bulk, and return the index of the first row not added.
 
-        `add` says what is wrong with the next, if anything is.
+        This stops at any unusual or invalid row.  The caller passes that row to `add`, which handles or reports it.
         """
         if self._uninvoked or (self.dated and rows.times is not None):
             return start
-        stop = self._in_order(rows, start, stop)
+        stop = self._valid_until(rows, start, stop)
         processes, functions, kinds = rows.processes[start:stop], rows.functions[start:stop], rows.kinds[start:stop]
         if not all(name and name.isprintable() for name in (*dict.fromkeys(processes), *dict.fromkeys(functions))):
             return start
-        spoken = {function: self._spoken.get(function) or self._speak(function) for function in dict.fromkeys(functions)}
+        interned = {function: self._functions.get(function) or self._intern_function(function) for function in dict.fromkeys(functions)}
         columns, busy, names = self._columns, self._open, self._names
         invoked, callers, halt = columns.functions, columns.processes, self._halt
         slots: list[int] = []
         place = len(invoked)
-        for process, kind, function in zip(processes, kinds, map(spoken.__getitem__, functions), strict=True):
+        for process, kind, function in zip(processes, kinds, map(interned.__getitem__, functions), strict=True):
             if kind == INVOKE:
                 if process in busy or place == halt:
                     break
-                callers.append(names[process] if process in names else self._enter(process))
+                callers.append(names[process] if process in names else self._name_process(process))
                 invoked.append(function)
                 busy[process] = place
                 slots.append(place)
@@ -243,11 +244,11 @@ class Recording:
         columns.kinds += kinds[: len(slots)]
         columns.slots.extend(slots)
         columns.times.extend([TIMELESS] * len(slots) if rows.times is None else rows.times[start:stop])
-        self._put(rows, start, slots)
+        self._store_values(rows, start, slots)
         return stop
 
-    def _in_order(self, rows: Rows, start: int, stop: int) -> int:
-        """How far times are times, and indices as they must be."""
+    def _valid_until(self, rows: Rows, start: int, stop: int) -> int:
+        """Return the index of the first row with an invalid time or index, or `stop`."""
         if rows.times is not None:
             times = rows.times[start:stop]
             if min(times) < TIMELESS or max(times) >= LATEST:
@@ -263,8 +264,8 @@ class Recording:
                 stop = start + next(place for place, index in enumerate(indices) if index == MISSING or index != begin + place)
         return stop
 
-    def _put(self, rows: Rows, start: int, slots: list[int]) -> None:
-        """What these records say of arguments, results and errors goes into their slots."""
+    def _store_values(self, rows: Rows, start: int, slots: list[int]) -> None:
+        """Store the arguments, results and errors of the rows from `start` in their slots."""
         stop = start + len(slots)
         columns, kinds, values = self._columns, rows.kinds[start:stop], rows.values[start:stop]
         begun, arguments, results = kinds.translate(BEGINNINGS), columns.arguments, columns.results
@@ -306,7 +307,7 @@ class Recording:
         host: Value = None,
         detail: Value = None,
     ) -> None:
-        """Take what the nemesis did next."""
+        """Add a record of the nemesis as an incident."""
         if index is not None:
             self._check_index(index)
         if time is not None and not TIMELESS <= time < LATEST:
@@ -322,24 +323,24 @@ class Recording:
         columns.kinds.append(OTHER)
         columns.slots.append(len(columns.others))
         columns.times.append(TIMELESS if time is None else time)
-        columns.others.append(Incident(0, 0.0, self._speak(function), None if host is None else str(host), details))
+        columns.others.append(Incident(0, 0.0, self._intern_function(function), None if host is None else str(host), details))
 
     def history(self, path: str) -> History:
-        """All records as a history, which errors say is in `path`.
+        """Finish and return the history.  `path` is the file's name for error messages.
 
         Raises:
-            OrderError: their order and their times cannot both be right.
-            ReadError: what somebody wrote stands nowhere.
+            OrderError: The timestamps contradict the order of the records.
+            ReadError: A missing argument cannot be recovered.
         """
         columns = self._columns
         try:
-            fill_in(columns, self._spoken, self._told)
+            fill_in(columns, self._functions, self._explicit_arguments)
         except ValueError as wrong:
             raise ReadError(str(wrong), path) from None
         self._settle_times()
         if self._uninvoked:
             begin_early(columns)
-        if self.closed and not self._numbered and len(set(columns.times)) > 1:  # a clock that always says the same is none
+        if self.closed and not self._numbered and len(set(columns.times)) > 1:  # constant timestamps carry no information
             close_intervals(columns)
         now = 0
         times = columns.times
@@ -357,7 +358,7 @@ class Recording:
         return Recorded(columns)
 
     def _settle_times(self) -> None:
-        """Find out what whole numbers without a unit are, and make them nanoseconds."""
+        """Infer the unit of integer timestamps and convert them to nanoseconds."""
         times = self._columns.times
         if self.dated or not times or TIMELESS < times[0] < FIRST_YEAR:
             return
@@ -390,42 +391,42 @@ class Recording:
             )
 
     def _set_aside(self, process: str) -> int:
-        """Let a drain go on as a process of its own, whose dequeues are told one by one; so are those of Jepsen's test of Disque."""
+        """Move an open drain to a process of its own, so that its dequeues can be recorded separately, as in Jepsen's Disque test."""
         slot = self._open.pop(process)
-        self._columns.processes[slot] = self._enter(f"{process}/{DRAIN}")
+        self._columns.processes[slot] = self._name_process(f"{process}/{DRAIN}")
         return slot
 
-    def _enter(self, process: str) -> str:
-        """The name for a process that is new, or goes on after an `info`."""
-        name, life = _printable(process, "the name of a process"), self._lives.get(process, 1)
+    def _name_process(self, process: str) -> str:
+        """Assign a unique name to a process that is new or continues after an `info`."""
+        name, incarnation = _printable(process, "the name of a process"), self._incarnations.get(process, 1)
         while name in self._taken:
-            life += 1
-            name = f"{process}/{life}"
+            incarnation += 1
+            name = f"{process}/{incarnation}"
         self._taken[name] = process
-        self._lives[process] = life
+        self._incarnations[process] = incarnation
         self._names[process] = name
         return name
 
-    def _speak(self, function: str) -> str:
-        """The name of a function that was not heard yet; one string for all its operations."""
-        return self._spoken.setdefault(function, _printable(function, "the name of a function"))
+    def _intern_function(self, function: str) -> str:
+        """Validate and intern a function name."""
+        return self._functions.setdefault(function, _printable(function, "the name of a function"))
 
-    def _implied(self, value: Value) -> str:
-        """The function of a record that names none.  Elle's histories leave `txn` out."""
+    def _infer_function(self, value: Value) -> str:
+        """Return `txn` for a record without a function whose value looks like a transaction, as in Elle's histories."""
         if isinstance(value, tuple) and all(isinstance(one, tuple) for one in value):
             return TRANSACTION
         raise ValueError("an operation needs an :f, the function that was called")
 
 
 def _printable(name: str, what: str) -> str:
-    """Names are printed as they are, so they must be fit for it."""
+    """Return the name, or raise `ValueError` if it is empty or unprintable.  Reports print names without escaping."""
     if not name.isprintable() or not name:
         raise ValueError(f"{what} cannot be {render(name)}: it is empty, or holds characters that cannot be printed")
     return name
 
 
 def _mapping(detail: Value) -> Mapping[str, Value]:
-    """The detail of an incident, of which a reader makes pairs where it stands in a map."""
+    """Convert an incident's detail, which may be a tuple of pairs, to a mapping."""
     if isinstance(detail, dict):
         return detail
     if isinstance(detail, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 and isinstance(pair[0], str) for pair in detail):

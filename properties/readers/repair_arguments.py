@@ -1,12 +1,11 @@
-"""Arguments that stand only in the record of the end: who writes a record when a client calls may not have the value at hand.
+"""Recover arguments that were recorded only in the completion::
 
     {"process":0,"type":"invoke","f":"write"}
     {"process":0,"type":"ok","f":"write","value":3}
 
-So it is with what is called for what it is given (`GIVING`).  What such an operation returns is read as its argument if that is missing,
-and if no other call of the function has an argument and returns something else.  Whether it is missing depends on the records only, never
-on what the value is.  Where nobody knows how it ended and no record has its value, it may have written anything: that is an error, since
-every read of that value would seem to come from nowhere.
+This applies to the functions in `GIVING`.  The completion's value becomes the missing argument, unless another call of the function has an
+argument and returns something different.  An operation with an unknown outcome and no value in either record is an error: it may have
+written anything, so a correct read could look like a violation.
 """
 
 from __future__ import annotations
@@ -25,26 +24,29 @@ __all__ = ["GIVING", "fill_in", "is_missing"]
 TRANSACTION = "txn"
 STORED = frozenset({"append", "put"})
 GIVING = STORED | {"add", "broadcast", "cas", "enqueue", "insert", "push", "remove", "set", "transfer", TRANSACTION, "write"}
-"""Functions that say nothing without an argument."""
+"""Functions that are meaningless without an argument."""
 
 ASKED_BY_KEY = frozenset({"delete", "get"})
 
 DONE: tuple[Value, ...] = (True, "ok", "OK", "Ok")
-"""What says only that something was done."""
+"""Results that are mere acknowledgements."""
 
 
 def is_missing(function: str, argument: Value) -> bool:
-    """True if this argument is nothing, or nothing but a key."""
+    """Return True if the function needs an argument and has none, or has only a key."""
     return function.lower() in GIVING and (argument is None or (type(argument) is tuple and len(argument) == 2 and argument[1] is None))
 
 
 def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -> None:
-    """Give the operations their arguments that stand only in what they returned, but for those that were `told`.
+    """Fill in missing arguments from results.  Cost: linear.
 
-    `called` are all functions.  Cost: one look at the arguments.
+    Args:
+        columns: The history, which is modified in place.
+        called: All function names in the history.
+        told: The slots to skip, because their argument was given explicitly.
 
     Raises:
-        ValueError: one may have written what nobody recorded, or it is not clear what is a key; says which.
+        ValueError: An operation may have written an unrecorded value, or a result is ambiguous.
     """
     functions, arguments = columns.functions, columns.arguments
     giving = {function for function in called if function.lower() in GIVING}
@@ -60,16 +62,16 @@ def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -
 
 
 def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
-    """The same for a function, whose operations these are."""
+    """Fill in the missing arguments of one function's operations."""
     arguments, results = columns.arguments, columns.results
     missing = [slot for slot in slots if is_missing(function, arguments[slot])]
     late = [slot for slot in missing if results[slot] is not None]
     if function.lower() == "cas":
         late = [slot for slot in late if isinstance(results[slot], tuple)]
     if function.lower() == "add" and any(isinstance(results[slot], tuple) for slot in late):
-        return  # the row that was made, as the workload `monotonic` has them
+        return  # the `monotonic` workload returns the inserted row
     given = [slot for slot in slots if not is_missing(function, arguments[slot])]
-    # Where others are given something and return something else, what comes back is an answer, and nothing was what was given.
+    # If other calls return something different from their argument, these results are real results too.
     if not late or any(results[slot] is not None and not _echoes(results[slot], arguments[slot]) for slot in given):
         return
     first = results[late[0]]
@@ -84,15 +86,15 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
     for slot in late:
         key, told = arguments[slot], results[slot]
         if function == TRANSACTION and isinstance(told, tuple):
-            told = tuple(map(_asked, told))
+            told = tuple(map(_as_invoked, told))
         arguments[slot] = (key[0], told) if isinstance(key, tuple) else told
 
 
 def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) -> None:
-    """Look for an operation among these that may have happened.
+    """Check operations that have no recorded value.  A completed transaction among them becomes an empty one.
 
     Raises:
-        ValueError: there is one.
+        ValueError: One of them has an unknown outcome.
     """
     known = {slot for slot, kind in zip(columns.slots, columns.kinds, strict=True) if kind in (OK, FAIL) and slot in slots}
     for slot in sorted(known):
@@ -105,7 +107,7 @@ def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) ->
 
 
 def _name_keys(columns: Columns) -> None:
-    """Gets of a store that name their key only where they end, `nil -> ["x" 1]`, if puts name theirs."""
+    """Recover the keys of gets and deletes that name them only in the completion (`nil -> ["x" 1]`), if the puts have keys."""
     functions, arguments, results = columns.functions, columns.arguments, columns.results
     if not any(name.lower() in STORED and _is_pair(given) for name, given in zip(functions, arguments, strict=True)):
         return
@@ -117,13 +119,13 @@ def _name_keys(columns: Columns) -> None:
             arguments[slot], results[slot] = told, None
 
 
-def _asked(part: Value) -> Value:
-    """A micro-operation as it was before it read anything."""
+def _as_invoked(part: Value) -> Value:
+    """Return a micro-operation in its invoked form, without the value that it read."""
     return (*part[:2], None) if isinstance(part, tuple) and len(part) == 3 and part[0] == "r" else part
 
 
 def _echoes(result: Value, argument: Value) -> bool:
-    """True if a result only repeats what was given."""
+    """Return True if the result only repeats the argument or its value part."""
     return same(result, argument) or (isinstance(argument, tuple) and len(argument) == 2 and same(result, argument[1]))
 
 

@@ -1,12 +1,10 @@
-"""Transactions of which only the ends were recorded, as in the examples of Elle's documentation.
+"""Add invocations to transaction histories that have only completions, like the examples in Elle's documentation::
 
     {:process 0, :type :ok, :value [[:append :x 1] [:r :y [1]]]}
 
-The end of a transaction says all that it did; those of other operations say what came back, and not what was asked for.
-
-An operation whose invocation nobody wrote down began no earlier than its process had ended the one before, since a process does one thing
-at a time.  It is taken to have begun right then, or at the very beginning if it is the first: the earlier operations begin, the fewer of
-them have an order in real time, so what is refuted on these terms is wrong whenever they really began.
+This works only for transactions, because their completion also contains the request.  Each one is assumed to begin when its process
+completed the previous one, or at the start of the history.  That is the earliest possible time and implies the fewest real-time
+constraints, so any violation found is real.
 """
 
 from __future__ import annotations
@@ -19,9 +17,9 @@ __all__ = ["begin_early"]
 
 
 def begin_early(columns: Columns) -> None:
-    """Give each operation of a history without invocations the earliest that it can have.  Cost: linear.
+    """Insert the earliest possible invocation for each operation.  Cost: linear.
 
-    Operations are then in the order in which they begin; their numbers are still those of the order in which they ended.
+    The operations are reordered by invocation, but keep the ids that they got in order of completion.
     """
     last: dict[str, int] = {}
     following: dict[int, int] = {}

@@ -1,10 +1,10 @@
-"""A file as a stream of bytes: unpacked if it was packed, never larger than is told, and never one that does not end.
+"""Open a history file as a byte stream, decompressing it if needed.
 
-What a file is packed with says its beginning, not its name: gzip, bzip2, xz and zstd.  It is unpacked as it is read, block by
-block, so memory stays what the block takes.  A few kilobytes may unpack to terabytes ("decompression bombs"): what becomes
-more than `MOST_GROWTH` times its size, beyond the first megabytes, is refused; histories shrink to a tenth or a twentieth.  Archives in
-archives, and archives of several files, are refused too.  So is what is no regular file: a pipe nobody writes to and `/dev/zero` both
-keep a reader for ever.
+gzip, bzip2, xz and zstd are detected from the content and decompressed block by block.  These inputs are rejected:
+
+- Files that expand to more than `MOST_GROWTH` times their size, after the first 16 MB.  Real histories expand 10 to 20 times.
+- Nested compression, and archives such as zip or tar.
+- Pipes, devices and sockets, which may never end.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from .pasted import Cleaned
 __all__ = ["Told", "open_stream", "unpacked"]
 
 Told: TypeAlias = Callable[[int, int], None]
-"""Is told how many bytes of the file were read so far, and how many it has."""
+"""A progress callback that receives the number of bytes read so far and the file's size."""
 
 BLOCK = 1 << 18
 MOST_GROWTH = 200
 HARMLESS = 1 << 24
 MOST_MEMORY = 1 << 28
-"""What unpacking may take: xz asks for up to 64 MB, zstd for up to 128 MB, unless they were told to exaggerate."""
+"""The memory limit for xz decompression.  Its standard presets need up to 64 MB."""
 
 ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 PACKINGS = {b"\x1f\x8b": "gzip", b"BZh": "bzip2", b"\xfd7zXZ\x00": "xz", ZSTD_MAGIC: "zstd"}
@@ -52,11 +52,11 @@ KINDS = (
 
 @contextmanager
 def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.BufferedReader]:
-    """The bytes of a file, unpacked, without a byte order mark or the artefacts of pasting.
+    """Open a file for reading.  The stream is decompressed, and has no byte order mark or terminal artefacts.
 
     Raises:
-        ReadError: the file cannot be read, is no regular file, or is packed in a way that is not understood; also later, where
-            what is packed turns out to be broken.
+        ReadError: The file is unreadable, not a regular file, or an unsupported archive.  Reading raises it too if compressed data is
+            damaged.
     """
     name = str(path)
     try:
@@ -71,20 +71,20 @@ def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.Buffe
 
 
 def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None) -> io.BufferedReader:
-    """The bytes of a seekable binary file, which errors call `name`, unpacked.
+    """Wrap a seekable binary file as `open_stream` does.  Error messages call it `name`.
 
     Raises:
-        ReadError: see `open_stream`.
+        ReadError: See `open_stream`.
     """
     size = file.seek(0, os.SEEK_END)
     file.seek(0)
-    packed = _Counted(cast("BinaryIO", file), size, told)
+    packed = _CountingReader(cast("BinaryIO", file), size, told)
     stream: io.BufferedReader = io.BufferedReader(packed, BLOCK)
-    packing = _packing(stream.peek(8))
+    packing = _compression(stream.peek(8))
     if packing:
-        stream = io.BufferedReader(_Unpacked(_unpacker(packing, stream), packed, packing, name), BLOCK)
+        stream = io.BufferedReader(_DecompressedStream(_decompressor(packing, stream), packed, packing, name), BLOCK)
     head = stream.peek(TAR_OFFSET + len(TAR_MAGIC))
-    if inner := _packing(head):
+    if inner := _compression(head):
         raise ReadError(f"this is {inner} inside {packing}: unpack it once, and read what comes out", name)
     archive = next((what for magic, what in ARCHIVES.items() if head.startswith(magic)), None)
     if head[TAR_OFFSET : TAR_OFFSET + len(TAR_MAGIC)] == TAR_MAGIC:
@@ -98,12 +98,12 @@ def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None)
     return io.BufferedReader(Cleaned(stream), BLOCK)
 
 
-def _packing(head: bytes) -> str:
+def _compression(head: bytes) -> str:
     return next((packing for magic, packing in PACKINGS.items() if head.startswith(magic)), "")
 
 
-def _unpacker(packing: str, stream: io.BufferedReader) -> Callable[[int], bytes]:
-    """What gives the next bytes, unpacked; b"" at the end."""
+def _decompressor(packing: str, stream: io.BufferedReader) -> Callable[[int], bytes]:
+    """Return a function that reads decompressed bytes, and returns b"" at the end."""
     if packing == "gzip":
         return gzip.GzipFile(fileobj=stream, mode="rb").read1
     if packing == "bzip2":
@@ -113,13 +113,13 @@ def _unpacker(packing: str, stream: io.BufferedReader) -> Callable[[int], bytes]
     return _Zstd(stream).read
 
 
-class _Counted(io.RawIOBase):
-    """A file that tells how far it was read."""
+class _CountingReader(io.RawIOBase):
+    """A file wrapper that counts the bytes read and reports progress."""
 
     def __init__(self, file: BinaryIO, size: int, told: Told | None) -> None:
         self._file = file
         self._size = size
-        self._told = told
+        self._progress = told
         self.count = 0
 
     def readable(self) -> bool:
@@ -128,18 +128,18 @@ class _Counted(io.RawIOBase):
     def readinto(self, buffer: object) -> int:
         count: int = self._file.readinto(buffer)  # type: ignore[attr-defined]  # binary files have it
         self.count += count
-        if self._told is not None:
-            self._told(self.count, self._size)
+        if self._progress is not None:
+            self._progress(self.count, self._size)
         return count
 
 
-class _Unpacked(io.RawIOBase):
-    """What comes out of an unpacker, with everything that may be wrong with it as a `ReadError`."""
+class _DecompressedStream(io.RawIOBase):
+    """A stream of decompressed bytes that limits their growth and converts all errors to `ReadError`."""
 
-    def __init__(self, read: Callable[[int], bytes], packed: _Counted, packing: str, name: str) -> None:
+    def __init__(self, read: Callable[[int], bytes], packed: _CountingReader, packing: str, name: str) -> None:
         self._read = read
         self._packed = packed
-        self._packing = packing
+        self._compression = packing
         self._name = name
         self._count = 0
 
@@ -147,7 +147,7 @@ class _Unpacked(io.RawIOBase):
         return True
 
     def readinto(self, buffer: object) -> int:
-        # Filled as far as there is anything, so that what is wrong with a short file comes before what its beginning looks like.
+        # Fill the whole buffer, so that damage in a short file is reported before format detection can fail.
         view = memoryview(buffer)  # type: ignore[arg-type]  # any buffer
         filled = 0
         while filled < len(view):
@@ -159,57 +159,57 @@ class _Unpacked(io.RawIOBase):
         self._count += filled
         if self._count > HARMLESS and self._count > MOST_GROWTH * self._packed.count:
             grown = f"{MOST_GROWTH} times its size"
-            raise ReadError(f"this {self._packing} file unpacks to more than {grown}: unpack it yourself, if it is a history", self._name)
+            raise ReadError(f"this {self._compression} file unpacks to more than {grown}: unpack it yourself, if it is a history", self._name)
         return filled
 
     def _next(self, size: int) -> bytes:
         try:
             return self._read(size)
         except EOFError:
-            raise ReadError(f"the {self._packing} file ends too early: it seems to be truncated", self._name) from None
+            raise ReadError(f"the {self._compression} file ends too early: it seems to be truncated", self._name) from None
         except MemoryError:
-            raise ReadError(f"unpacking this {self._packing} file takes too much memory: unpack it yourself", self._name) from None
+            raise ReadError(f"unpacking this {self._compression} file takes too much memory: unpack it yourself", self._name) from None
         except (OSError, zlib.error, lzma.LZMAError, ValueError) as error:
-            raise ReadError(f"the {self._packing} file is damaged: {error}", self._name) from None
+            raise ReadError(f"the {self._compression} file is damaged: {error}", self._name) from None
 
 
 class _Xz:
-    """`lzma.LZMAFile`, but for a limit of memory, which that does not take."""
+    """An xz reader with a memory limit, which `lzma.LZMAFile` does not offer."""
 
     def __init__(self, stream: io.BufferedReader) -> None:
         self._stream = stream
-        self._unpacker = lzma.LZMADecompressor(memlimit=MOST_MEMORY)
+        self._decompressor = lzma.LZMADecompressor(memlimit=MOST_MEMORY)
 
     def read(self, size: int) -> bytes:
-        """The next bytes; b"" at the end."""
+        """Return the next bytes, or b"" at the end."""
         while True:
-            if self._unpacker.eof:
-                # One file may hold several streams, one after another, with zeros between.
-                rest = self._unpacker.unused_data.lstrip(b"\0") or self._stream.read1(BLOCK).lstrip(b"\0")
+            if self._decompressor.eof:
+                # A file may hold several streams, separated by zero padding.
+                rest = self._decompressor.unused_data.lstrip(b"\0") or self._stream.read1(BLOCK).lstrip(b"\0")
                 if not rest:
                     if self._stream.peek(1):
                         continue
                     return b""
-                self._unpacker = lzma.LZMADecompressor(memlimit=MOST_MEMORY)
-            elif self._unpacker.needs_input:
+                self._decompressor = lzma.LZMADecompressor(memlimit=MOST_MEMORY)
+            elif self._decompressor.needs_input:
                 rest = self._stream.read1(BLOCK)
                 if not rest:
                     raise EOFError
             else:
                 rest = b""
-            data = self._unpacker.decompress(rest, size)
+            data = self._decompressor.decompress(rest, size)
             if data:
                 return data
 
 
 class _Zstd:
-    """The frames of a zstd file.  `stream_reader` of the library takes a file that was cut off for a whole one, so it is not used."""
+    """A zstd reader that detects truncation, which the library's `stream_reader` does not."""
 
     PIECE = 1 << 10
-    """Fed at once: at most 256 blocks of 128 KB can come out of it."""
+    """The number of bytes fed at once.  They can expand to at most 256 blocks of 128 KB."""
 
     def __init__(self, stream: io.BufferedReader) -> None:
-        import zstandard  # noqa: PLC0415  # a file in a hundred needs it
+        import zstandard  # noqa: PLC0415  # rarely needed
 
         self._error = zstandard.ZstdError
         self._library = zstandard.ZstdDecompressor(max_window_size=1 << 27)
@@ -219,7 +219,7 @@ class _Zstd:
         self._ready = b""
 
     def read(self, size: int) -> bytes:
-        """The next bytes; b"" at the end."""
+        """Return the next bytes, or b"" at the end."""
         while not self._ready:
             rest = self._stream.read(self.PIECE)
             if not rest:

@@ -1,12 +1,11 @@
-"""Whether the times of a file may be those of its order.
+"""Infer the unit of timestamps, and check that they are consistent with the order of the records.
 
-Recorders take times in several threads, so neighbours may be the wrong way round by a little, and the order of the file is right.  But
-where the records of several clients were put one behind the other, all of the first seem to precede all of the second, and a verdict on
-that order would be wrong.  What tells the two apart: an operation begins, in the file, behind the end of another, and yet its own end has
-an earlier time than the other's beginning.  One clock that does not run backwards cannot say so, however late its threads are, since
-the first of these times was taken after the second.
+Threads take timestamps independently, so slightly inverted neighbours are normal and the file's order is trusted.  Two recording mistakes
+would give a wrong verdict, and are rejected:
 
-And where clients write both records when an operation returns, none of them overlap in the file, though by their times they do.
+- The logs of several clients were concatenated.  Then an operation follows another in the file, although it ended before the other began.
+  No delay of a thread explains this under one monotonic clock.
+- Both records of each operation were written when it returned.  Then no operations overlap in the file, although their timestamps do.
 """
 
 from __future__ import annotations
@@ -19,22 +18,21 @@ __all__ = ["FIRST_YEAR", "OrderError", "close_intervals", "compare_with_order", 
 TIMELESS = -1
 
 LATE = 0.001
-"""Seconds by which a record may be late where nothing else speaks against the order."""
+"""The overlap in seconds that is tolerated between operations that are sequential in the file."""
 
 
 EPOCHS = ((10**9, 1_000), (10**6, 100_000), (10**3, 1 << 62))
-"""Units other than nanoseconds, in these: and how many of them may lie between events, on average."""
+"""Candidate units: (nanoseconds per unit, the largest plausible average gap between events in that unit)."""
 
 FIRST_YEAR, LAST_YEAR = 1_262_304_000, 4_102_444_800
-"""Seconds since 1970 from 2010 to 2100."""
+"""The years 2010 and 2100, in seconds since 1970."""
 
 
 def unit_of(first: int, last: int, count: int) -> int:
-    """What whole numbers without a unit count, in nanoseconds: the times of `count` events, from the first to the last.
+    """Infer the unit of `count` integer timestamps from `first` to `last`.  Return the nanoseconds per unit, 1 by default.
 
-    They are nanoseconds, unless all are dates of our time in seconds, milliseconds or microseconds since 1970.  As nanoseconds those would
-    be a moment some seconds, minutes or days after the beginning of a test.  So seconds and milliseconds also have to be closer together
-    than events are in nanoseconds.
+    Another unit is chosen if it makes all timestamps Unix times between 2010 and 2100.  Such numbers could also be nanoseconds since the
+    start of a test, so seconds and milliseconds must also be closer together than nanosecond timestamps would be.
     """
     for unit, widest in EPOCHS:
         each = 10**9 // unit
@@ -44,7 +42,7 @@ def unit_of(first: int, last: int, count: int) -> int:
 
 
 class OrderError(ReadError):
-    """Order and times that cannot both be right: `later` begins behind the end of `earlier`, both numbers of operations."""
+    """The timestamps of two operations contradict their order in the file.  `earlier` and `later` are their positions."""
 
     def __init__(self, path: str, columns: Columns, earlier: int, later: int, times: tuple[float, float], *, alone: bool = False) -> None:
         self._alone = alone
@@ -55,7 +53,7 @@ class OrderError(ReadError):
         super().__init__(self.told(None), path)
 
     def told(self, line: int | None) -> str:
-        """What is wrong, and what to do; `line` is where the earlier operation begins."""
+        """Return the message, mentioning the `line` of the earlier operation if it is known."""
         (earlier, later), (began, ended) = self._names, self._times
         where = "" if line is None else f" (line {line})"
         if self._alone:
@@ -72,13 +70,13 @@ class OrderError(ReadError):
 
 
 def compare_with_order(columns: Columns, path: str) -> None:
-    """Look for times that contradict the order.  Cost: one pass.
+    """Check the timestamps against the order of the records.  Cost: one pass.
 
     Raises:
-        OrderError: there are some.
+        OrderError: They contradict each other.
     """
     count = len(columns.functions)
-    # Of those that have ended, the one that began last; -1 is none, whose time is the last in `began`.
+    # The completed operation that began last.  -1 means none, and indexes the extra `TIMELESS` entry of `began`.
     latest = -1
     began: list[float] = [TIMELESS] * (count + 1)
     before = [latest] * count
@@ -106,9 +104,9 @@ def compare_with_order(columns: Columns, path: str) -> None:
 
 
 def close_intervals(columns: Columns) -> None:
-    """Within each instant, invocations first and completions last, as far as their processes do nothing before or after.
+    """Reorder events with equal timestamps so that they overlap: invocations first and completions last, keeping each process's order.
 
-    Where two processes both end something and begin anew, no order of events has all of it concurrent; then theirs is that of the file.
+    If two processes each complete an operation and invoke another in one instant, those events keep the file's order.
     """
     times = columns.times
     start, count = 0, len(times)

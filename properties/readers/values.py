@@ -1,4 +1,4 @@
-"""What the value of a recorded operation says: its argument, its result, or why it failed."""
+"""Extract an operation's argument, result and error from the fields of its records."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from ..history import Value, render
 __all__ = ["KEYED", "argument_of", "error_told", "result_of", "tells_more"]
 
 KEYED = frozenset({"get", "put", "append", "delete"})
-"""Functions of a store, which always have a key."""
+"""The functions of a key-value store, which always have a key."""
 
 MICRO = (("r",), ("w",), ("append",))
-"""How the parts of transactions begin."""
+"""The prefixes of a transaction's micro-operations."""
 
 
 def argument_of(function: str, key: Value, value: Value) -> Value:
-    """The argument in the record of an invocation.
+    """Return the argument of an invocation record.
 
-    A key stands in `:key`, or before the value (`:value ["x" "y"]`, as Jepsen's independent keys do); what only needs a key may also
-    have it as its value.
+    The key may be in `:key` or paired with the value, as in Jepsen's independent keys (`:value ["x" "y"]`).  For `get` and `delete`, the
+    value itself may be the key.
     """
     if function not in KEYED:
         return value if key is None else (key, value)
@@ -30,21 +30,22 @@ def argument_of(function: str, key: Value, value: Value) -> Value:
 
 
 def result_of(function: str, key: Value, value: Value, argument: Value) -> Value:
-    """The result in the record of an end that is `ok`, of what was called with `argument`."""
+    """Return the result of an `ok` record, given the operation's `argument`."""
     if function not in KEYED:
         return value if key is None else (key, value)
     if function != "get":
         echoes = value in (argument, key) or (isinstance(argument, tuple) and len(argument) == 2 and value == argument[1])
-        return None if echoes else value  # what echoes the argument says nothing
+        return None if echoes else value  # an echo of the argument is not a result
     if key is None and isinstance(value, tuple) and len(value) == 2 and value[0] == argument:
         return value[1]
     return value
 
 
 def tells_more(value: Value, argument: Value) -> bool:
-    """True if the end of an operation that did not end `ok` counts.
+    """Return True if the value of a failed or unknown completion must be kept.
 
-    So it is with sends and polls of logs, of which some may have come back, and with transactions that did more than they were called with.
+    That is the case for log sends and polls, which may have partial results, and for transactions that did more than their invocation
+    listed.
     """
     if not isinstance(value, tuple) or not value or not isinstance(value[0], tuple) or value == argument:
         return False
@@ -52,7 +53,7 @@ def tells_more(value: Value, argument: Value) -> bool:
 
 
 def error_told(error: Value, exception: Value) -> Value:
-    """What is kept of an error, and of the exception that Jepsen records beside it: its class, and what was said."""
+    """Combine Jepsen's `:error` and `:exception` fields into one error: the exception's class and the message."""
     via = _field(exception, "via")
     kind = _field(via[0], "type") if isinstance(via, tuple) and via else None
     if not isinstance(kind, str):
@@ -62,7 +63,7 @@ def error_told(error: Value, exception: Value) -> Value:
 
 
 def _field(value: Value, name: str) -> Value:
-    """What a map, read as a tuple of pairs, has under this name."""
+    """Look up `name` in a map that is represented as a tuple of pairs."""
     if not isinstance(value, tuple):
         return None
     return next((pair[1] for pair in value if isinstance(pair, tuple) and len(pair) == 2 and pair[0] == name), None)
