@@ -88,14 +88,14 @@ AFFIRMING = frozenset(
 )  # fmt: skip
 """Flags that add nothing when they are true on an `ok` record.  Any other true flag could mean that the operation was refused."""
 
-OBJECT_FIELDS = frozenset({"lock", "lockid", "lockname", "mutex", "mutexid", "object", "objectid", "queue", "queuename", "register", "resource"})
+OBJECTS = frozenset({"lock", "lockid", "lockname", "mutex", "mutexid", "object", "objectid", "queue", "queuename", "register", "resource"})
 """EDN fields that name an operation's object.  They matter if they have more than one value."""
 
 DENYING = frozenset({"aborted", "denied", "failed", "refused", "rejected", "timedout", "timeout"})
 GRANTING = frozenset({"acquired", "applied", "granted", "ok", "succeeded", "success", "swapped"})
 """Flags that contradict an `ok` outcome: `DENYING` ones when true, and `GRANTING` ones when false."""
 
-SIGNIFICANT = OBJECT_FIELDS | DENYING | GRANTING
+SIGNIFICANT = OBJECTS | DENYING | GRANTING
 
 EMPTY: tuple[object, ...] = (None, "", [], (), {})
 
@@ -223,7 +223,7 @@ class Bystanders(Strangers):
         if one is None or self.is_harmless(name):
             return
         plain = simple(name)
-        if self._objects.setdefault(name, one) != one if plain in OBJECT_FIELDS else kind == "ok" and one is (plain in DENYING):
+        if self._objects.setdefault(name, one) != one if plain in OBJECTS else kind == "ok" and one is (plain in DENYING):
             self.found[name] = None
 
     def refuse(self, path: str, roles: str) -> None:
@@ -235,7 +235,7 @@ class Bystanders(Strangers):
         if self.found:
             name = next(iter(self.found))
             what = f"has several values, so it may say which object an operation is about: call it {roles} if it does"
-            if simple(name) not in OBJECT_FIELDS:
+            if simple(name) not in OBJECTS:
                 what = "says of what ended ok that it was refused, or may have been: then its type is fail, or info"
             raise ReadError(f"the field {name} {what}, or leave it out with --ignore {','.join(self.found)}", path)
 

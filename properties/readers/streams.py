@@ -80,11 +80,11 @@ def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None)
     file.seek(0)
     packed = _CountingReader(cast("BinaryIO", file), size, told)
     stream: io.BufferedReader = io.BufferedReader(packed, BLOCK)
-    packing = _compression(stream.peek(8))
+    packing = _packing(stream.peek(8))
     if packing:
         stream = io.BufferedReader(_DecompressedStream(_decompressor(packing, stream), packed, packing, name), BLOCK)
     head = stream.peek(TAR_OFFSET + len(TAR_MAGIC))
-    if inner := _compression(head):
+    if inner := _packing(head):
         raise ReadError(f"this is {inner} inside {packing}: unpack it once, and read what comes out", name)
     archive = next((what for magic, what in ARCHIVES.items() if head.startswith(magic)), None)
     if head[TAR_OFFSET : TAR_OFFSET + len(TAR_MAGIC)] == TAR_MAGIC:
@@ -98,7 +98,7 @@ def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None)
     return io.BufferedReader(Cleaned(stream), BLOCK)
 
 
-def _compression(head: bytes) -> str:
+def _packing(head: bytes) -> str:
     return next((packing for magic, packing in PACKINGS.items() if head.startswith(magic)), "")
 
 
@@ -139,7 +139,7 @@ class _DecompressedStream(io.RawIOBase):
     def __init__(self, read: Callable[[int], bytes], packed: _CountingReader, packing: str, name: str) -> None:
         self._read = read
         self._packed = packed
-        self._compression = packing
+        self._packing = packing
         self._name = name
         self._count = 0
 
@@ -159,18 +159,18 @@ class _DecompressedStream(io.RawIOBase):
         self._count += filled
         if self._count > HARMLESS and self._count > MOST_GROWTH * self._packed.count:
             grown = f"{MOST_GROWTH} times its size"
-            raise ReadError(f"this {self._compression} file unpacks to more than {grown}: unpack it yourself, if it is a history", self._name)
+            raise ReadError(f"this {self._packing} file unpacks to more than {grown}: unpack it yourself, if it is a history", self._name)
         return filled
 
     def _next(self, size: int) -> bytes:
         try:
             return self._read(size)
         except EOFError:
-            raise ReadError(f"the {self._compression} file ends too early: it seems to be truncated", self._name) from None
+            raise ReadError(f"the {self._packing} file ends too early: it seems to be truncated", self._name) from None
         except MemoryError:
-            raise ReadError(f"unpacking this {self._compression} file takes too much memory: unpack it yourself", self._name) from None
+            raise ReadError(f"unpacking this {self._packing} file takes too much memory: unpack it yourself", self._name) from None
         except (OSError, zlib.error, lzma.LZMAError, ValueError) as error:
-            raise ReadError(f"the {self._compression} file is damaged: {error}", self._name) from None
+            raise ReadError(f"the {self._packing} file is damaged: {error}", self._name) from None
 
 
 class _Xz:

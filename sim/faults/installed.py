@@ -19,7 +19,7 @@ __all__ = ["INSTALLED", "find_kind", "installed_mix"]
 
 def _as_kind(name: str, found: object) -> type[Fault]:
     if not (isinstance(found, type) and issubclass(found, Fault)):
-        raise PluginError("it is not a subclass of killpoint.faults.Fault")
+        raise PluginError("it is not a subclass of faults.Fault")
     if found.kind() != name:
         raise PluginError(f"saved schedules call this kind {found.kind()!r}, so give the entry point that name")
     return found

@@ -1,7 +1,4 @@
-"""Bad input, format by format: one sentence that says what is wrong, with the line and the operation, and nothing but that.
-
-And what looks bad but is not: nemeses, times that run backwards, indices that begin anywhere.
-"""
+"""Bad input in each format gives a one-sentence error that names the line and the operation."""
 
 import io
 from pathlib import Path
@@ -92,7 +89,7 @@ def ours(kind: str, index: int, **fields: object) -> bytes:
         (OURS + ours("invoke", 0, argument='{"$ratio":"1/0"}'), 2, "a ratio has no 0 below"),
     ],
 )
-def test_one_sentence_with_the_line(data: bytes, line: int | None, words: str) -> None:
+def test_bad_input_gives_one_sentence_with_the_line(data: bytes, line: int | None, words: str) -> None:
     with pytest.raises(ReadError) as caught:
         history_of(data)
     assert words in str(caught.value)
@@ -111,7 +108,7 @@ def test_operations_may_be_left_out_on_purpose(tmp_path: Path) -> None:
     assert check(path, "register").status is Status.VALID, "where it begins is nobody's business"
 
 
-def test_what_the_nemesis_did_are_incidents() -> None:
+def test_nemesis_records_become_incidents() -> None:
     """With and without an outcome, a value, an error; in EDN and in a log."""
     isolated = b'[:isolated {"n1" #{"n2"}}]'
     nemesis = b"{:process :nemesis, :type :info, :f :start-partition, :value %s, :time 5, :index 1}\n" % isolated
@@ -163,7 +160,7 @@ MAELSTROM = {
     "assign": ('["4" "9"]', '["4" "9"]'),
     "txn": ("[[:w 9 1] [:r 8 nil]]", "[[:w 9 1] [:r 8 2]]"),
 }
-"""What operations of Maelstrom's workloads look like, invoked and ended."""
+"""The invoked and completed values of the operations of Maelstrom's workloads."""
 
 
 @pytest.mark.parametrize("function", MAELSTROM)
@@ -194,7 +191,7 @@ def test_ambiguous_values_are_unknown_and_say_why(tmp_path: Path) -> None:
     assert "1 is not a unique value of x" in verdict.reason
 
 
-def test_mixed_types_get_a_verdict_or_a_sentence(tmp_path: Path) -> None:
+def test_mixed_types_give_a_verdict_or_an_error_message(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     values = ["nil", "1", '"1"', ":a", "[1]", "1.5"]
     functions = {"register": "write", "priority-queue": "insert", "fifo-queue": "enqueue", "counter": "add", "stack": "push"}
@@ -211,7 +208,7 @@ def test_mixed_types_get_a_verdict_or_a_sentence(tmp_path: Path) -> None:
     assert all(told.startswith(f"h.edn, line {lines[model]}: ") for model, told in found.items()), found
 
 
-def test_an_empty_history_of_ours_has_nothing_to_check(tmp_path: Path) -> None:
+def test_an_empty_native_history_has_nothing_to_check(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_bytes(OURS)
     assert len(read_history(path)) == 0
@@ -229,7 +226,7 @@ def test_a_long_file_is_read_completely(tmp_path: Path) -> None:
     assert len(read_history(path).operations) == 100_000
 
 
-def test_a_history_of_ours_without_its_header_is_told_which(tmp_path: Path) -> None:
+def test_a_missing_native_header_is_shown_in_the_error(tmp_path: Path) -> None:
     path = tmp_path / "h"
     path.write_bytes(ours("invoke", 0) + ours("complete", 1))
     with pytest.raises(ReadError, match=r'line 1: .* the header is missing: begin the file with \{"format":"killpoint-history",'):

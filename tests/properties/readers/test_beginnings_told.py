@@ -1,4 +1,4 @@
-"""What a register, a lock or a counter began with, where nobody said it: found out, taken, or asked for in a word of advice."""
+"""An undeclared initial value is inferred or suggested in a hint."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ RECORDED_WRONG = {
 
 
 @pytest.mark.parametrize("value", ["{}", "[:x {}]"])
-def test_who_forgot_what_a_register_held_at_the_beginning_is_told(tmp_path: Path, value: str) -> None:
+def test_a_missing_initial_value_gets_a_hint(tmp_path: Path, value: str) -> None:
     path = tmp_path / "history.edn"
     read, first, written = (value.format(inner) for inner in ("nil", "0", "1"))
     path.write_text(edn([(0, "read", read, first), (1, "write", written, written), (0, "read", read, written)]))
@@ -26,15 +26,15 @@ def test_who_forgot_what_a_register_held_at_the_beginning_is_told(tmp_path: Path
     assert verdict.evidence is not None
     assert "with the option initial=0 it is right" in verdict.evidence.lines[-1]
     assert check(path, "register", options={"initial": "0"}).status is Status.VALID
-    # Where it would be wrong all the same, nothing is said.
+    # There is no hint if the history would still be invalid.
     path.write_text(edn([(0, "read", read, first), (1, "write", written, written), (0, "read", read, first)]))
     verdict = check(path, "register")
     assert verdict.evidence is not None
     assert "initial=" not in "\n".join(verdict.evidence.lines)
 
 
-def test_an_advice_is_not_looked_for_without_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where values repeat, it takes a search to know whether all would be right."""
+def test_the_search_for_a_hint_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With repeated values, testing the hint needs a search."""
     path = tmp_path / "history.edn"
     path.write_text(edn([(1, "read", "nil", "0"), *((0, "write", value, value) for value in "1212"), (1, "read", "nil", "2")]))
     assert "initial=0" in str(check(path, "register"))
@@ -44,7 +44,7 @@ def test_an_advice_is_not_looked_for_without_end(tmp_path: Path, monkeypatch: py
     assert (verdict.status, "initial=0" in str(verdict)) == (Status.INVALID, False)
 
 
-def test_several_registers_begin_with_what_is_told_or_found(tmp_path: Path) -> None:
+def test_multi_register_initial_values_are_given_or_inferred(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(edn([(0, "txn", "[[:w :x 1]]", "[[:w :x 1]]"), (1, "txn", "[[:r :y nil]]", "[[:r :y 7]]")]))
     verdict = check(path, "multi-register")
@@ -52,15 +52,15 @@ def test_several_registers_begin_with_what_is_told_or_found(tmp_path: Path) -> N
     assert "nobody wrote 7 to 'y', so that is taken to have been there at the beginning" in verdict.reason
     assert "'y' holds None, not 7" in str(check(path, "multi-register", options={"initial": "nil"}))
     assert "But" not in check(path, "multi-register", options={"initial": "7"}).reason
-    # Each behind its key, and called by what it does, as in Jepsen's test of YugaByte.
+    # Keyed transactions labelled read or write, as in Jepsen's YugaByte test.
     rows = [(0, "write", "[5 [[:w :x 1] [:w :y 2]]]"), (1, "read", "[5 [[:r :x 1] [:r :y 2]]]"), (1, "read", "[6 [[:r :x nil]]]")]
     path.write_text(edn([(process, function, value, value) for process, function, value in rows]))
     assert check(path, "multi-register").name == "Linearizable(MultiRegister by key)"
 
 
 @pytest.mark.parametrize("end", ["ok", "fail"])
-def test_who_forgot_it_is_told_though_somebody_writes_that_value_later(tmp_path: Path, end: str) -> None:
-    """As Jepsen's clients do, who draw from a handful of values."""
+def test_the_initial_value_hint_survives_a_later_write_of_that_value(tmp_path: Path, end: str) -> None:
+    """Jepsen's clients draw from a few values, so the initial value is often written later."""
     path = tmp_path / "history.edn"
     text = edn([(0, "read", "nil", "0"), (1, "write", "3", "3"), (1, "write", "0", "0")])
     path.write_text(text.replace(":ok :f :write :value 0", f":{end} :f :write :value 0"))
@@ -69,7 +69,7 @@ def test_who_forgot_it_is_told_though_somebody_writes_that_value_later(tmp_path:
     assert "with the option initial=0 it is right" in verdict.evidence.lines[-1]
 
 
-def test_registers_of_transactions_begin_with_what_is_told(tmp_path: Path) -> None:
+def test_rw_register_uses_the_initial_option(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(edn([(0, "txn", "[[:r :x nil] [:w :y 5]]", "[[:r :x 0] [:w :y 5]]")]))
     assert check(path, "rw-register").status is Status.INVALID
@@ -79,7 +79,7 @@ def test_registers_of_transactions_begin_with_what_is_told(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("which", RECORDED_WRONG)
-def test_a_value_from_nowhere_is_told_with_who_wrote_it_after_all(tmp_path: Path, which: str) -> None:
+def test_an_unwritten_value_names_its_failed_or_late_writer(tmp_path: Path, which: str) -> None:
     model, words = RECORDED_WRONG[which]
     if model == "kv":
         rows = [(0, "put", "[:y 2]", "[:y 2]"), (1, "get", "[:x nil]", "[:x 2]"), (0, "put", "[:x 2]", "[:x 2]")]
@@ -97,8 +97,8 @@ def test_a_value_from_nowhere_is_told_with_who_wrote_it_after_all(tmp_path: Path
     assert words == verdict.evidence.lines[-1]
 
 
-def test_what_a_counter_began_with_is_not_what_a_part_of_it_did(tmp_path: Path) -> None:
-    """The first read is all that is needed to refute the second; neither says what there was in the beginning."""
+def test_a_counter_core_does_not_misreport_the_initial_value(tmp_path: Path) -> None:
+    """The first read alone refutes the second, but neither reveals the initial value."""
     path = tmp_path / "h.edn"
     path.write_text(edn([(1, "read", "nil", "1"), (1, "read", "nil", "0")]) + "\n{:process 0 :type :invoke :f :inc}")
     text = path.read_text().splitlines()

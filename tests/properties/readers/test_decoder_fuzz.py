@@ -87,7 +87,7 @@ def mutate(source: random.Random, data: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("which", READERS)
-def test_only_read_errors_come_out(which: str) -> None:
+def test_readers_raise_only_read_errors(which: str) -> None:
     read, seeds = READERS[which]
     source = random.Random(f"fuzz {which}")
     outcomes = {"read": 0, "refused": 0}
@@ -110,7 +110,7 @@ def test_only_read_errors_come_out(which: str) -> None:
     assert which in ("ours", "packed") or outcomes["read"] > CASES // len(READERS) // 200, outcomes
 
 
-def test_models_survive_whatever_could_be_read() -> None:
+def test_models_handle_any_readable_history() -> None:
     """500 inputs for each model, with the functions and values of all models mixed up: a verdict or a `SpecificationError`."""
     source = random.Random("models")
     values = ["nil", "1", '"x"', "[1 2]", "[[:read :x 1]]", "[[:w :x nil] [:r :y 2]]", '["r" "d"]', "[]", "true", "[[1 2] [3 4]]"]

@@ -1,4 +1,4 @@
-"""Histories as people write them by hand, or with their first own client: understood, or refused in a sentence that says what to do."""
+"""Hand-written histories are either read correctly or rejected with advice."""
 
 import io
 import json
@@ -48,7 +48,7 @@ def history_of(text: str) -> History:
 def test_a_get_may_have_its_key_as_its_value(form: str, asked: object, answer: object, tmp_path: Path) -> None:
     rows = calls(("invoke", "put", ["x", 1]), ("ok", "put", ["x", 1]), ("invoke", "get", asked), ("ok", "get", answer))
     path = tmp_path / "history"
-    # Once read in a block, and once record by record, as what has a character that is not ASCII is.
+    # The non-ASCII character forces record-by-record parsing, so both paths are tested.
     for text in (FORMS[form](rows), FORMS[form](rows).replace("x", "é").replace('"typé"', '"type"').replace("indéx", "index")):
         path.write_text(text)
         get = history_of(text).operations[1]
@@ -58,21 +58,21 @@ def test_a_get_may_have_its_key_as_its_value(form: str, asked: object, answer: o
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_an_answer_that_is_a_pair_is_one_unless_it_begins_with_the_key(form: str) -> None:
+def test_a_pair_result_is_kept_unless_it_starts_with_the_key(form: str) -> None:
     text = FORMS[form](calls(("invoke", "get", "x"), ("ok", "get", [1, 2]), ("invoke", "delete", "x"), ("ok", "delete", "x")))
     get, delete = history_of(text).operations
     assert (get.argument, get.result) == ("x", (1, 2))
     assert (delete.argument, delete.result) == ("x", None)
 
 
-def test_a_key_that_stands_apart_goes_with_an_answer_that_names_it() -> None:
+def test_a_key_field_matches_a_result_that_names_the_key() -> None:
     text = """{:process 0, :type :invoke, :f :get, :key "x"}\n{:process 0, :type :ok, :f :get, :value ["x" 1]}"""
     (get,) = history_of(text).operations
     assert (get.argument, get.result) == ("x", 1)
 
 
 def renamed(rows: list[Row], invoke: str, ok: str) -> list[Row]:
-    """With the values of these types of records in fields of other names."""
+    """Move the values of these record types to fields with other names."""
     names = {"invoke": invoke, "ok": ok}
     return [{names[str(row["type"])] if name == "value" else name: one for name, one in row.items()} for row in rows]
 
@@ -88,14 +88,14 @@ def test_values_may_be_in_fields_of_other_names(form: str, names: tuple[str, str
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn"])
-def test_values_in_fields_that_may_mean_something_else_are_not_passed_over(form: str) -> None:
+def test_values_in_ambiguous_fields_are_not_ignored(form: str) -> None:
     with pytest.raises(ReadError, match="no operation has a value; is it in the fields body and found"):
         history_of(FORMS[form](renamed(WRITE_AND_READ, "body", "found")))
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn"])
 @pytest.mark.parametrize("function", ["read", "txn"])
-def test_an_answer_may_stand_beside_the_value(form: str, function: str) -> None:
+def test_a_result_may_have_its_own_field(form: str, function: str) -> None:
     asked, told = (None, 1) if function == "read" else ([["r", "x", None]], [["r", "x", 1]])
     rows = [*calls(("invoke", function, asked)), {**calls(("ok", function, asked))[0], "result": told}]
     (one,) = history_of(FORMS[form](rows)).operations
@@ -103,7 +103,7 @@ def test_an_answer_may_stand_beside_the_value(form: str, function: str) -> None:
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn"])
-def test_the_times_of_files_put_one_behind_the_other_speak_against_their_order_whatever_they_are_called(form: str) -> None:
+def test_concatenated_logs_are_rejected_under_any_time_field_name(form: str) -> None:
     read = [row | {"process": 1} for row in calls(("invoke", "read", None), ("ok", "read", 1))]
     rows = [row | {"ts": time} for row, time in zip([*WRITE_AND_READ, *read], (10, 20, 50, 60, 30, 40), strict=True)]
     with pytest.raises(ReadError, match="both cannot be right"):
@@ -131,7 +131,7 @@ def test_times_with_a_fraction_are_seconds_and_a_file_has_one_kind_of_times(form
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn"])
-def test_a_process_that_may_be_called_otherwise_is_looked_for(form: str) -> None:
+def test_a_misnamed_process_field_is_suggested(form: str) -> None:
     rows = [{"p" if field == "process" else field: one for field, one in row.items()} for row in WRITE_AND_READ]
     with pytest.raises(ReadError, match="has no process; is it in the field p"):
         history_of(FORMS[form](rows))
@@ -167,7 +167,7 @@ def test_the_parts_of_an_argument_may_have_names(tmp_path: Path) -> None:
         assert judged("cas-register", ("write", 3, 3), swap, path=path) == "invalid"
 
 
-def test_registers_have_a_key_where_all_operations_name_it_and_may_hold_what_looks_like_one(tmp_path: Path) -> None:
+def test_registers_are_keyed_only_if_every_operation_names_a_key(tmp_path: Path) -> None:
     path, record = tmp_path / "h.json", {"key": "x", "value": 1}
     assert judged("register", ("write", record, record), ("read", None, record), path=path) == "valid"
     assert judged("register", ("write", record, None), ("read", {"key": "x"}, 1), path=path) == "valid"
@@ -184,7 +184,7 @@ def test_keys_may_be_pairs(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn"])
-def test_an_answer_in_another_field_is_missed_whatever_else_has_values(form: str) -> None:
+def test_a_misnamed_result_is_reported_even_if_other_records_have_values(form: str) -> None:
     rows = WRITE_AND_READ[:3] + renamed(WRITE_AND_READ[3:], "value", "content")
     with pytest.raises(ReadError, match="no read that ended ok has a value; is it in the field content"):
         history_of(FORMS[form](rows))
@@ -200,7 +200,7 @@ def test_a_counter_has_the_functions_of_redis(tmp_path: Path) -> None:
     ("model", "function", "argument"),
     [("set-full", "remove", 1), ("set-final", "delete", 1), ("bank", "deposit", ["x", 50]), ("counter-bounds", "reset", None)],
 )
-def test_what_a_workload_does_not_know_and_cannot_pass_over_is_refused(
+def test_a_workload_rejects_functions_that_it_cannot_ignore(
     model: str, function: str, argument: object, tmp_path: Path
 ) -> None:
     with pytest.raises(ReadError, match=f"{function} also changes the state"):
@@ -209,7 +209,7 @@ def test_what_a_workload_does_not_know_and_cannot_pass_over_is_refused(
         judged(model, ("read", ["k", None], ["k", []]), (function, ["k", argument], None), path=tmp_path / "h")
 
 
-def test_people_are_told_of_what_was_not_looked_at(tmp_path: Path) -> None:
+def test_the_verdict_mentions_unchecked_data(tmp_path: Path) -> None:
     path = tmp_path / "h"
     path.write_text(FORMS["json lines"](calls(("invoke", "inc", None), ("ok", "inc", 1), ("invoke", "inc", None), ("ok", "inc", 1))))
     assert "only reads are looked at, and not what inc returned" in check(path, "counter").reason
@@ -217,8 +217,8 @@ def test_people_are_told_of_what_was_not_looked_at(tmp_path: Path) -> None:
     assert "it does not look at ping" in check(path, "unique-ids").reason
 
 
-def test_a_value_that_is_a_pair_may_have_been_there_at_first(tmp_path: Path) -> None:
-    """What is written about it ends with brackets, as the remark itself does."""
+def test_the_initial_value_may_be_a_pair(tmp_path: Path) -> None:
+    """The rendered pair ends with a bracket, as does the hint around it."""
     path = tmp_path / "h"
     assert judged("register", ("read", None, [1, 2]), ("write", [1, 2], None), path=path) == "invalid"
     evidence = check(path, "register", 10.0).evidence

@@ -48,7 +48,7 @@ def test_the_same_history_as_in_edn(form: str) -> None:
     assert history_of(FORMS[form]) == history_of(EDN)
 
 
-def test_what_elle_leaves_out_is_a_transaction() -> None:
+def test_a_missing_function_defaults_to_txn() -> None:
     rows = [
         {"index": 0, "process": 1, "type": "invoke", "value": [["append", 253, 1], ["r", 5, None]]},
         {"index": 1, "process": 1, "type": "ok", "value": [["append", 253, 1], ["r", 5, [1, 2]]]},
@@ -128,7 +128,7 @@ def test_two_operations_in_a_line_are_an_error_whatever_the_number_of_lines() ->
         history_of(text)
 
 
-def test_fields_of_our_own_are_known_however_they_are_written() -> None:
+def test_killpoint_fields_are_recognized_when_escaped() -> None:
     given = '{"process":1,"type":"invoke","f":"read"}\n{"process":1,"type":"ok","f":"read","value":1,"killpoint\\/result":7}\n'
     (operation,) = history_of(given).operations
     assert operation.result == 7

@@ -1,4 +1,4 @@
-"""On which line of its file an operation begins, for every format that has lines; and nothing where that is not sure."""
+"""`lines_of` finds the line of an operation in every format, and reports nothing if it is unsure."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_lines_are_those_at_which_a_reader_finds_the_operations(form: str, tmp_p
         assert found == {number: line_of(path, number) for number in found}
 
 
-def test_packed_files_and_our_own_have_lines_too(tmp_path: Path) -> None:
+def test_compressed_and_native_files_have_line_numbers(tmp_path: Path) -> None:
     path = tmp_path / "h.gz"
     path.write_bytes(gzip.compress(FORMS["EDN"].encode()))
     assert lines_of(path, [17], 40) == {17: 35}
@@ -62,7 +62,7 @@ def test_a_long_file_is_counted_block_by_block(tmp_path: Path) -> None:
     assert lines_of(path, [29_999, 3], 30_000) == {3: 7, 29_999: 59_999}
 
 
-def test_nothing_is_said_where_lines_do_not_tell(tmp_path: Path) -> None:
+def test_no_lines_are_reported_if_they_are_unreliable(tmp_path: Path) -> None:
     path = tmp_path / "h"
     path.write_text("[" + " ".join(map(edn, ROWS)) + "]")
     assert lines_of(path, [3], 40) == {}, "all in one line"

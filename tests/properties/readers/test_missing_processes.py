@@ -15,7 +15,7 @@ OF_ELLE_CLI = """
 """
 
 
-def test_they_end_where_they_fit(tmp_path) -> None:
+def test_a_completion_pairs_with_the_matching_invocation(tmp_path) -> None:
     (tmp_path / "h.edn").write_text(OF_ELLE_CLI)
     one, other = decode(io.BytesIO(OF_ELLE_CLI.encode()), "h").operations
     assert (one.invoked, one.completed, other.invoked, other.completed) == (0, 3, 1, 2)
@@ -23,7 +23,7 @@ def test_they_end_where_they_fit(tmp_path) -> None:
     assert check(tmp_path / "h.edn", "causal-reverse").status == "invalid"
 
 
-def test_transactions_end_where_what_they_did_fits() -> None:
+def test_transactions_are_paired_by_their_micro_operations() -> None:
     text = """[{"type":"invoke","value":[["append",1,2],["r",3,null]]},{"type":"invoke","value":[["append",1,4],["r",3,null]]},
                {"type":"ok","value":[["append",1,4],["r",3,[]]]},{"type":"info","value":[["append",1,2],["r",3,null]]}]"""
     one, other = decode(io.BytesIO(text.encode()), "h").operations
@@ -42,7 +42,7 @@ def test_transactions_end_where_what_they_did_fits() -> None:
         ('{"type":"ok","process":1,"f":"write","value":1}', 1, "never invoked"),
     ],
 )
-def test_what_is_missing_is_told(text: str, line: int | None, said: str) -> None:
+def test_a_required_process_is_reported_as_missing(text: str, line: int | None, said: str) -> None:
     with pytest.raises(ReadError, match=said.replace("?", r"\?")) as raised:
         decode(io.BytesIO(text.encode()), "h")
     assert raised.value.line == line

@@ -1,4 +1,4 @@
-"""Histories that are easily misread without a word: each is read as what it means, in every format, or refused with the cause."""
+"""Histories that could be misread silently are read correctly in every format, or rejected with the cause."""
 
 import io
 import json
@@ -22,7 +22,7 @@ def history_of(text: str) -> History:
 
 
 def in_table(rows: list[Row], separator: str = ",") -> str:
-    """As spreadsheets have it: texts as they are, and nothing for nothing."""
+    """Format a cell as a spreadsheet does: strings unquoted, and None empty."""
 
     def cell(one: object) -> str:
         text = one if isinstance(one, str) else "" if one is None else json.dumps(one)
@@ -63,7 +63,7 @@ def status(folder: Path, text: str, model: str, **more: object) -> Status:
         ("list-append", "txn", [["append", "k", 8]], "txn", [["r", "k", [8]]], [["r", "k", [9]]]),
     ],
 )
-def test_an_argument_may_stand_in_the_end_alone(
+def test_an_argument_is_recovered_from_the_completion(
     form: str, model: str, function: str, value: object, ask: str, right: object, wrong: object, tmp_path: Path
 ) -> None:
     for answer, expected in ((right, Status.VALID), (wrong, Status.INVALID)):
@@ -72,7 +72,7 @@ def test_an_argument_may_stand_in_the_end_alone(
 
 
 @pytest.mark.parametrize("form", ALL)
-def test_what_may_have_written_anything_is_refused(form: str) -> None:
+def test_an_unknown_write_without_a_value_is_rejected(form: str) -> None:
     begun = events((0, "invoke", "write", None), (0, "ok", "write", 1), (1, "invoke", "write", None))
     with pytest.raises(ReadError, match="a write of process 1 has an unknown end, and no record has its value"):
         history_of(ALL[form](begun))
@@ -83,12 +83,12 @@ def test_what_may_have_written_anything_is_refused(form: str) -> None:
 
 
 @pytest.mark.parametrize("form", ALL)
-def test_nothing_may_be_written_where_writes_answer_something_else(form: str) -> None:
+def test_nil_is_a_real_argument_if_other_writes_return_results(form: str) -> None:
     rows = events((0, "invoke", "write", 1), (0, "ok", "write", "done"), (0, "invoke", "write", None), (0, "ok", "write", "done"))
     assert [one.argument for one in history_of(ALL[form](rows)).operations] == [1, None]
 
 
-def test_an_answer_is_no_argument() -> None:
+def test_a_result_is_not_mistaken_for_an_argument() -> None:
     rows = events((0, "invoke", "add", None), (0, "ok", "add", {"val": 1, "sts": 5}), (1, "invoke", "add", None), (1, "info", "add", None))
     assert [one.argument for one in history_of(FORMS["json"](rows)).operations] == [None, None]
     rows = events(*((0, kind, "write", done) for _ in range(2) for kind, done in (("invoke", None), ("ok", True))))
@@ -107,7 +107,7 @@ STALE = ((0, "write", 7, 0.0), (0, "write", 8, 0.5), (1, "read", 7, 3.0))
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn", "table"])
 @pytest.mark.parametrize(("name", "unit"), [*(("time", 10**digits) for digits in (9, 6, 3, 0)), ("time_ms", 10**3), ("ts", 10**6)])
-def test_whole_numbers_are_dates_of_our_time_in_whatever_unit(form: str, name: str, unit: int, tmp_path: Path) -> None:
+def test_the_unit_of_unix_timestamps_is_inferred(form: str, name: str, unit: int, tmp_path: Path) -> None:
     """The read is two and a half seconds behind; in whole seconds, three."""
     rows = []
     for process, function, value, at in STALE:
@@ -120,7 +120,7 @@ def test_whole_numbers_are_dates_of_our_time_in_whatever_unit(form: str, name: s
 
 
 @pytest.mark.parametrize("unit", [10**9, 10**6, 10**3, 1])
-def test_so_they_are_in_records_of_whole_operations(unit: int, tmp_path: Path) -> None:
+def test_the_unit_is_inferred_for_one_record_operations(unit: int, tmp_path: Path) -> None:
     rows: list[Row] = []
     for process, function, value, at in ((0, "write", 7, 0.0), (0, "write", 8, 1.0), (1, "read", 7, 4.0)):
         start, end = (round((YEAR_2026 + time) * unit) for time in (at, at + 0.1))
@@ -130,7 +130,7 @@ def test_so_they_are_in_records_of_whole_operations(unit: int, tmp_path: Path) -
         assert status(tmp_path, ALL[form](rows), "register", consistency="staleness=9") is Status.VALID
 
 
-def test_nanoseconds_since_the_beginning_stay_what_they_are() -> None:
+def test_relative_nanoseconds_are_not_rescaled() -> None:
     """Half an hour after the beginning, say, in a part of a history."""
     times = [1_800_000_000_000 + 3_000_000 * number for number in range(4)]
     rows = events((0, "invoke", "write", 7), (0, "ok", "write", 7), (1, "invoke", "read", None), (1, "ok", "read", 7))
@@ -143,16 +143,16 @@ def test_nanoseconds_since_the_beginning_stay_what_they_are() -> None:
 
 @pytest.mark.parametrize("form", ["json lines", "json", "edn", "log", "table"])
 @pytest.mark.parametrize("name", ["auditor", "n2.local:80", "b-7", "writer 0"])
-def test_a_client_with_a_name_counts(form: str, name: str, tmp_path: Path) -> None:
+def test_operations_of_named_clients_are_read(form: str, name: str, tmp_path: Path) -> None:
     rows = events((0, "invoke", "write", 7), (0, "ok", "write", 7), (name, "invoke", "read", None), (name, "ok", "read", 6))
     if form == "log" and " " in name:
-        return  # behind a logger nobody knows where it begins
+        return  # a name with a space cannot be separated from the logger's prefix
     text = ALL[form](rows)
     assert status(tmp_path, text, "register") is Status.INVALID
     assert history_of(text).operations[1].process == name
 
 
-def test_a_text_has_clients_with_names_and_calls_without_values(tmp_path: Path) -> None:
+def test_history_txt_allows_named_clients_and_missing_values(tmp_path: Path) -> None:
     text = "0\t:invoke\t:acquire\n0\t:ok\t:acquire\nclient 0\t:invoke\t:acquire\nclient 0\t:ok\t:acquire\n"
     assert status(tmp_path, text, "mutex") is Status.INVALID
     assert [one.process for one in history_of(text).operations] == ["0", "client 0"]
@@ -180,7 +180,7 @@ def test_fields_have_the_same_names_in_events_as_in_whole_operations(form: str, 
 @pytest.mark.parametrize("rows", [5, 3000])
 @pytest.mark.parametrize("form", ["json lines", "json", "table"])
 @pytest.mark.parametrize(("name", "value"), [("semaphore", "s2"), ("denied", True), ("epoch", 4)])
-def test_a_field_that_nobody_knows_is_found_wherever_it_stands(form: str, name: str, value: object, rows: int, tmp_path: Path) -> None:
+def test_an_unknown_field_is_found_anywhere_in_the_file(form: str, name: str, value: object, rows: int, tmp_path: Path) -> None:
     once = events(*((0, kind, function, None) for function in ("acquire", "release") for kind in ("invoke", "ok")))
     last = events((1, "invoke", "acquire", None), (1, "ok", "acquire", None))
     text = ALL[form]([*once * rows, last[0], last[1] | {name: value}])
@@ -191,7 +191,7 @@ def test_a_field_that_nobody_knows_is_found_wherever_it_stands(form: str, name: 
     assert len(read_history(path, ignored=[name]).operations) == 2 * rows + 1
 
 
-def test_in_edn_only_what_is_known_to_matter_is_an_error(tmp_path: Path) -> None:
+def test_edn_rejects_only_significant_unknown_fields(tmp_path: Path) -> None:
     lock = "{:process %d :type %s :f :acquire :value nil %s}\n"
     two = "".join(lock % (process, kind, f':mutex "{name}"') for process, name in ((0, "a"), (1, "b")) for kind in (":invoke", ":ok"))
     with pytest.raises(ReadError, match=r"the field mutex has several values, .* --ignore mutex"):

@@ -1,4 +1,4 @@
-"""A record for each operation, with the times of its call and return: the same history as events in the order of these times."""
+"""One record per operation gives the same history as separate events sorted by time."""
 
 import json
 import random
@@ -26,7 +26,7 @@ def read(folder: Path, rows: list[dict[str, object]], *, array: bool = False) ->
 
 
 @pytest.mark.parametrize("array", [False, True])
-def test_they_are_ordered_by_their_times(array: bool, tmp_path: Path) -> None:
+def test_records_are_ordered_by_their_times(array: bool, tmp_path: Path) -> None:
     one, other = read(tmp_path, [READ, WRITE], array=array).operations
     assert (one.process, one.argument, one.result, one.invoked, one.completed) == ("1", 3, None, 0, 2)
     assert (other.process, other.argument, other.result, other.invoked, other.completed) == ("2", None, 3, 1, 3)
@@ -52,7 +52,7 @@ def test_fields_may_have_the_names_that_people_give_them(names: dict[str, str], 
     assert "line 4" in "\n".join(verdict.evidence.lines)
 
 
-def test_what_did_not_return_or_failed_may_have_happened(tmp_path: Path) -> None:
+def test_a_missing_return_or_an_error_is_an_unknown_outcome(tmp_path: Path) -> None:
     ends: list[dict[str, object]] = [{"return": None}, {"error": "timeout"}, {"type": "info"}, {"type": "fail"}]
     rows = [WRITE | {"call": 10 * number, "return": 10 * number + 5} | end for number, end in enumerate(ends)]
     operations = read(tmp_path, rows).operations
@@ -61,7 +61,7 @@ def test_what_did_not_return_or_failed_may_have_happened(tmp_path: Path) -> None
 
 
 def possible(rows: list[dict[str, int]], *, processes: bool) -> bool:
-    """Whether some order explains every read: who returned before another was called comes first, and so do `processes` go on."""
+    """Return whether some order that respects real time and the order within `processes` explains every read."""
 
     def extends(rest: list[dict[str, int]], held: int) -> bool:
         first = min((row["return"] for row in rest), default=0)
@@ -90,7 +90,7 @@ def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_pat
                 now = max(end, now + 1) + source.randrange(2) * source.randrange(2)
         source.shuffle(rows)
         path.write_text("\n".join(map(json.dumps, rows)))
-        valid = check(path, "register", options={"initial": 0}).status is not Status.INVALID  # nobody may have read
+        valid = check(path, "register", options={"initial": 0}).status is not Status.INVALID  # unknown if there are no reads
         assert possible(rows, processes=True) <= valid <= possible(rows, processes=False), (number, rows)
         found[valid] += 1
         missed += valid > possible(rows, processes=True)
@@ -122,7 +122,7 @@ def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_pat
         ("list-append", [{"value": [["append", "x", 1], ["r", "x", [2]]], "start": 1, "end": 2}], Status.INVALID),
     ],
 )
-def test_what_people_write_is_what_it_means(model: str, rows: list[dict[str, object]], status: Status, tmp_path: Path) -> None:
+def test_common_record_layouts_are_read_correctly(model: str, rows: list[dict[str, object]], status: Status, tmp_path: Path) -> None:
     read(tmp_path, rows)
     assert check(tmp_path / "h.json", model).status is status
 
@@ -141,7 +141,7 @@ def test_what_people_write_is_what_it_means(model: str, rows: list[dict[str, obj
         ({"call": 12, "return": 14}, "while its write (line 1) is still open"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(row: dict[str, object], words: str, tmp_path: Path) -> None:
+def test_errors_name_the_line(row: dict[str, object], words: str, tmp_path: Path) -> None:
     with pytest.raises(ReadError) as raised:
         read(tmp_path, [WRITE, WRITE | {"call": 30, "return": 40} | row])
     assert words in raised.value.what
@@ -161,18 +161,18 @@ def test_what_is_wrong_is_told_with_its_line(row: dict[str, object], words: str,
         ([{"process": 1, "type": kind, "f": "read", "value": 1, "result": 2} for kind in ("invoke", "ok")], "result"),
     ],
 )
-def test_no_field_that_may_matter_is_passed_over(rows: list[dict[str, object]], field: str, tmp_path: Path) -> None:
+def test_significant_unknown_fields_are_rejected(rows: list[dict[str, object]], field: str, tmp_path: Path) -> None:
     with pytest.raises(ReadError, match=rf"nobody knows what the field {field} means: .* --ignore {field}$"):
         read(tmp_path, rows)
     assert len(read_history(tmp_path / "h.json", ignored=[field]).operations) == len({row.get("call") for row in rows})
 
 
-def test_what_only_tells_how_it_went_is_passed_over(tmp_path: Path) -> None:
+def test_metadata_fields_are_ignored(tmp_path: Path) -> None:
     telling = {"node": "n1", "latency_ms": 3.5, "retries": 2, "lock": None, "found": True}
     assert len(read(tmp_path, [WRITE | telling | {"id": 1}, READ | telling | {"id": 2}]).operations) == 2
 
 
-def test_without_any_return_nothing_is_known(tmp_path: Path) -> None:
+def test_a_history_without_return_times_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(ReadError, match="no operation has the time at which it returned"):
         read(tmp_path, [{"op": "read", "value": 7, "start": 1, "latency": 5}])
 
@@ -182,7 +182,7 @@ def test_two_fields_that_may_mean_the_same_are_an_error(tmp_path: Path) -> None:
         read(tmp_path, [{"client": 1, "worker": 2, "op": "write", "value": 1, "start": 1, "end": 2}])
 
 
-def test_a_lock_that_may_have_refused_with_a_zero_is_asked_about(tmp_path: Path) -> None:
+def test_an_acquire_that_returned_zero_gets_a_hint(tmp_path: Path) -> None:
     answers = [{"f": "acquire", "client": at, "result": result, "start": at, "end": at + 0.5} for at, result in ((1, 1), (2, 0))]
     read(tmp_path, answers)
     assert check(tmp_path / "h.json", "mutex").evidence.lines[-1].startswith("(an acquire returned 0; if that says that it was refused")
@@ -190,7 +190,7 @@ def test_a_lock_that_may_have_refused_with_a_zero_is_asked_about(tmp_path: Path)
     assert check(tmp_path / "h.json", "mutex").status is Status.VALID
 
 
-def test_that_nothing_is_known_of_any_outcome_is_said(tmp_path: Path) -> None:
+def test_the_verdict_mentions_that_all_outcomes_are_unknown(tmp_path: Path) -> None:
     read(tmp_path, [WRITE | {"error": "timeout"}, READ | {"result": 7, "error": "timeout"}])
     verdict = check(tmp_path / "h.json", "register")
     assert (verdict.status, verdict.reason) == (Status.UNKNOWN, "no operation ended ok, so nothing was put to the test")

@@ -1,4 +1,4 @@
-"""What people write otherwise than a model has it, and what they forget to say: understood, or asked for."""
+"""Alternative spellings of operations are normalized, and omissions get a hint."""
 
 from pathlib import Path
 
@@ -23,7 +23,7 @@ from killpoint.properties.readers import ReadError
         ("rw-register", [("txn", "[[:r :x nil]]", "[[:r :x nil] [:w :x 1]]"), ("txn", "[[:r :x nil]]", "[[:r :x nil]]")], Status.INVALID),
     ],
 )
-def test_what_others_write_otherwise_is_what_it_means(model: str, rows: list[tuple[str, str, str]], status: Status, tmp_path: Path) -> None:
+def test_alternative_spellings_are_normalized(model: str, rows: list[tuple[str, str, str]], status: Status, tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, *row) for row in rows]))
     assert check(path, model).status is status
@@ -36,7 +36,7 @@ def test_what_others_write_otherwise_is_what_it_means(model: str, rows: list[tup
         ("[[:r :x 0] [:r :y 0]]", "if all registers held 0 at the beginning"),
     ],
 )
-def test_what_transactions_found_at_the_beginning_is_asked_for(last: str, said: str, tmp_path: Path) -> None:
+def test_transactions_get_an_initial_value_hint(last: str, said: str, tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, "txn", "[[:r :x nil] [:w :x 1]]", "[[:r :x 0] [:w :x 1]]"), (0, "txn", "[[:r :x nil] [:r :y nil]]", last)]))
     verdict = check(path, "rw-register")
@@ -44,14 +44,14 @@ def test_what_transactions_found_at_the_beginning_is_asked_for(last: str, said: 
     assert said in verdict.evidence.lines[-1]
 
 
-def test_a_function_that_there_is_not_is_told_before_its_key(tmp_path: Path) -> None:
+def test_an_unknown_function_is_reported_before_a_missing_key(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(by_key(("write", ":x", "1", "1", "ok")) + edn([(3, "delete", ":x", ":x")]))
     with pytest.raises(ReadError, match="line 3: Register has no operation 'delete'"):
         check(path, "register")
 
 
-def test_what_had_no_certain_end_may_have_done_more_than_it_began_with(tmp_path: Path) -> None:
+def test_an_unknown_transaction_may_do_more_than_it_invoked(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     ends = ((":invoke", "[[:r :x nil]]"), (":info", "[[:r :x nil] [:append :y 5]]"))
     begun = "".join(f"{{:process 0 :type {kind} :f :txn :value {value}}}\n" for kind, value in ends)

@@ -1,4 +1,4 @@
-"""Packed files are read as they are unpacked, whatever their names; what is wrong with them is one sentence, and costs little."""
+"""Compressed files are detected by content and streamed.  Bad ones give a one-sentence error quickly."""
 
 import bz2
 import gzip
@@ -65,7 +65,7 @@ def test_a_packed_file_that_is_damaged_is_refused(packing: str) -> None:
     ("packing", "junk"),
     [("bzip2", b" "), ("xz", b"; a comment\n"), ("zstd", b"INFO nothing happens\n"), ("zstd", b"; a comment\n"), ("bzip2", b"9")],
 )
-def test_what_unpacks_to_too_much_is_refused(packing: str, junk: bytes, tmp_path: Path) -> None:
+def test_a_decompression_bomb_is_rejected(packing: str, junk: bytes, tmp_path: Path) -> None:
     """A hundred megabytes from a few kilobytes, behind a history that is right: a few seconds, in little memory."""
     path = tmp_path / "bomb"
     pack = PACK[packing]
@@ -87,7 +87,7 @@ def test_what_unpacks_to_too_much_is_refused(packing: str, junk: bytes, tmp_path
     assert seconds < 10
 
 
-def test_packed_in_packed_and_archives_of_several_files_are_refused() -> None:
+def test_nested_compression_and_archives_are_rejected() -> None:
     with pytest.raises(ReadError, match="this is zstd inside gzip: unpack it once"):
         decode(io.BytesIO(gzip.compress(zstandard.compress(LOG))), "h")
     archive = io.BytesIO()
@@ -109,7 +109,7 @@ def test_byte_order_marks() -> None:
         decode(io.BytesIO(LOG.decode().encode("utf-16")), "h")
 
 
-def test_what_is_no_file_is_refused_at_once(tmp_path: Path) -> None:
+def test_special_files_are_rejected_at_once(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     for path, what in ((pipe, "a pipe"), (Path("/dev/zero"), "a device")):
@@ -119,7 +119,7 @@ def test_what_is_no_file_is_refused_at_once(tmp_path: Path) -> None:
         read_history(tmp_path)
 
 
-def test_progress_is_told_in_bytes_of_the_file(tmp_path: Path) -> None:
+def test_progress_is_reported_in_compressed_bytes(tmp_path: Path) -> None:
     path = tmp_path / "history"
     data = gzip.compress(LOG + os.urandom(600_000).hex().encode() + b"\n")
     path.write_bytes(data)

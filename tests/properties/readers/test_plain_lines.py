@@ -60,7 +60,7 @@ def line(source: random.Random) -> str:
 
 
 def complaint(text: str) -> str:
-    """What the full reader finds wrong."""
+    """Return the full parser's error message."""
     with pytest.raises(ReadError) as caught:
         list(EdnReader(io.BytesIO(text.encode()), "h"))
     return caught.value.what
@@ -137,7 +137,7 @@ def test_files_are_read_the_same_with_and_without_a_shortcut(monkeypatch: pytest
 
 
 def test_a_line_costs_time_in_proportion_to_its_length() -> None:
-    """Lines made to lead an expression astray: almost right, and long."""
+    """Long, almost valid lines provoke backtracking."""
     shapes = Shapes()
     assert shapes.take(b"{:process 1, :type :ok, :f :read, :value [1]}\n") is not None
     before = time.process_time()
@@ -162,6 +162,6 @@ def test_values_of_vectors_are_those_of_the_full_reader() -> None:
 
 
 @pytest.mark.parametrize("text", [b'["]', b'[["]]', b'[1 "a]', b'["a" "]', b'"'])
-def test_a_text_without_an_end_is_no_plain_value(text: bytes) -> None:
+def test_an_unterminated_string_is_not_a_plain_value(text: bytes) -> None:
     """Python 3.11.2, which Debian 12 has, matched expressions with possessive groups where they do not match."""
     assert plain_value(text) is UNKNOWN

@@ -1,4 +1,4 @@
-"""What a verdict on a recorded history may rest on: operations that could have been wrong, and results whose meaning is not guessed."""
+"""A valid verdict needs operations that could have revealed a violation, and results whose meaning is unambiguous."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ Call = tuple[str, object, str, object]
 
 
 def judged(folder: Path, model: str, *calls: Call, form: str = "json lines", **more: object) -> Verdict:
-    """The verdict on operations one after another, each of a client of its own."""
+    """Check sequential operations, each from a different client."""
     path = folder / "history"
     rows = [
         row
@@ -47,7 +47,7 @@ def judged(folder: Path, model: str, *calls: Call, form: str = "json lines", **m
         ),
     ],
 )
-def test_who_never_asked_has_tested_nothing(
+def test_a_history_without_queries_is_unknown(
     form: str, model: str, change: Call, ask: str, answer: object, missing: str, tmp_path: Path
 ) -> None:
     asked = [["r", "k", None]] if ask == "txn" else ["k", None] if ask == "get" else None
@@ -57,7 +57,7 @@ def test_who_never_asked_has_tested_nothing(
     assert judged(tmp_path, model, change, (ask, asked, "ok", answer), form=form).status is Status.VALID
 
 
-def test_it_ends_with_exit_code_2_and_the_reason(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_vacuous_history_exits_with_code_2_and_the_reason(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     judged(tmp_path, "register", ("write", 5, "info", None), ("read", None, "fail", None))
     assert main(["check", str(tmp_path / "history"), "--model", "register"]) == 2
     assert "no operation ended ok, so nothing was put to the test" in capsys.readouterr().out
@@ -77,7 +77,7 @@ TAKEN = ("write", 7, "ok", 7)
 
 @pytest.mark.parametrize("form", ALL)
 def test_a_swap_that_may_have_been_refused_names_the_option_to_set(form: str, tmp_path: Path) -> None:
-    """It returned what it was to write, which is also what says that no row was changed."""
+    """The cas returned its new value, which could also be a count of zero changed rows."""
     calls: tuple[Call, ...] = (TAKEN, ("cas", [7, 0], "ok", 0), ("read", None, "ok", 0))
     with pytest.raises(ReadError, match=r"line \d+: cas\(\(7, 0\)\) -> 0 .* set the option cas-returns=changed .* or cas-returns=new"):
         judged(tmp_path, "cas-register", *calls, form=form)
@@ -97,13 +97,13 @@ def test_a_swap_that_may_have_been_refused_names_the_option_to_set(form: str, tm
         ([([7, 1], 1)], 1),
     ],
 )
-def test_all_results_together_say_what_one_means(swaps: list[tuple[object, object]], left: int, tmp_path: Path) -> None:
+def test_the_meaning_of_cas_results_is_inferred_from_all_of_them(swaps: list[tuple[object, object]], left: int, tmp_path: Path) -> None:
     calls = [TAKEN, *(("cas", given, "ok", got) for given, got in swaps)]
     assert judged(tmp_path, "cas-register", *calls, ("read", None, "ok", left)).status is Status.VALID
     assert judged(tmp_path, "cas-register", *calls, ("read", None, "ok", 7)).status is Status.INVALID
 
 
-def test_a_value_that_does_not_fit_is_asked_about(tmp_path: Path) -> None:
+def test_an_unexpected_cas_result_gets_a_hint(tmp_path: Path) -> None:
     """The second found 8, and said so."""
     calls: tuple[Call, ...] = (TAKEN, ("cas", [7, 8], "ok", 7), ("cas", [7, 9], "ok", 8), ("read", None, "ok", 8))
     with pytest.raises(ReadError, match="cas-returns=old"):
@@ -150,13 +150,13 @@ def test_a_delete_that_returned_false_changed_nothing(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_number_that_became_a_text_is_told(model: str, calls: list[Call], said: str, tmp_path: Path) -> None:
+def test_a_number_read_back_as_a_string_gets_a_hint(model: str, calls: list[Call], said: str, tmp_path: Path) -> None:
     verdict = judged(tmp_path, model, *calls)
     assert verdict.evidence is not None
     assert said in "\n".join(verdict.evidence.lines)
 
 
-def test_times_that_are_no_nanoseconds_do_not_excuse_old_reads(tmp_path: Path) -> None:
+def test_times_in_the_wrong_unit_do_not_hide_stale_reads(tmp_path: Path) -> None:
     """Milliseconds since the beginning look like a test of eight microseconds."""
     path = tmp_path / "history"
     rows = events((0, "invoke", "write", 7), (0, "ok", "write", 7), (0, "invoke", "write", 8), (0, "ok", "write", 8))

@@ -1,4 +1,4 @@
-"""Recorded histories become ours, from whatever format; what is wrong with a file is said in one sentence, with the line."""
+"""Every format is read as the same history, and errors are one sentence with the line."""
 
 import io
 import re
@@ -55,7 +55,7 @@ def test_the_same_history_from_every_format(data: bytes) -> None:
     assert cas.invoked < (write.completed or 0) < read.invoked
 
 
-def test_times_are_for_people_and_never_run_backwards() -> None:
+def test_times_are_made_monotonic() -> None:
     times = [event.time for event in history_of(EDN)]
     assert times == sorted(times)
     assert times[0] == 1.0
@@ -106,14 +106,14 @@ def test_an_operation_that_begins_when_its_process_returned_is_concurrent_with_w
     assert check(path, "register").status == "valid"
 
 
-def test_times_that_are_all_the_same_are_none(tmp_path: Path) -> None:
+def test_constant_times_are_ignored(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     rows = [":invoke :write 1", ":ok :write 1", ":invoke :read nil", ":ok :read nil"]
     path.write_text("".join("{{:process 0 :type {} :f {} :value {} :time 0}}\n".format(*row.split()) for row in rows))
     assert check(path, "register").status == "invalid"
 
 
-def test_operations_that_were_written_down_when_they_returned_are_not_taken_for_one_after_another(tmp_path: Path) -> None:
+def test_operations_logged_on_return_are_not_read_as_sequential(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     rows = ["0 :invoke :write 1 1000000000", "0 :ok :write 1 5000000000", "1 :invoke :read nil 2000000000", "1 :ok :read nil 6000000000"]
     path.write_text("".join("{{:process {} :type {} :f {} :value {} :time {}}}\n".format(*row.split()) for row in rows))
@@ -184,7 +184,7 @@ EVENTS = [
 ]
 
 
-def test_our_own_format_gives_back_what_was_written(tmp_path: Path) -> None:
+def test_the_native_format_round_trips(tmp_path: Path) -> None:
     history = History(EVENTS)
     path = tmp_path / "history.jsonl"
     write_history(history, path)
@@ -210,7 +210,7 @@ def test_a_history_that_breaks_the_rules_names_the_line() -> None:
     assert caught.value.line == 22
 
 
-def test_a_truncated_file_of_ours_is_noticed_wherever_it_ends() -> None:
+def test_any_truncation_of_a_native_file_is_detected() -> None:
     whole = encode_history(History(EVENTS))
     for end in range(45, len(whole) - 1):
         with pytest.raises(ReadError):
@@ -268,7 +268,7 @@ def test_a_history_of_many_registers_is_judged_key_by_key(tmp_path: Path) -> Non
         assert check(path, model).status is Status.INVALID
 
 
-def test_models_turn_down_what_they_do_not_know(tmp_path: Path) -> None:
+def test_models_reject_unknown_operations(tmp_path: Path) -> None:
     """Every model, given another's operations or arguments of another shape, says so in one sentence."""
     path = tmp_path / "h.edn"
     wrong = [("frobnicate", "1"), ("cas", "1"), ("append", "[0 1]"), ("txn", "[[:x]]"), ("issue", "1"), ("txn", "7")]
@@ -316,12 +316,12 @@ INFO  jepsen.util - 1\t:ok\t:cas\t1
 {"type":"complete","index":4,"time":0.0,"process":"1","operation":1,"outcome":"ok"}
 """,
 }
-"""The fifth line of each is the beginning of what a register does not understand."""
+"""In each history, line 5 invokes an operation that a register does not support."""
 
 
 @pytest.mark.parametrize("form", WRONG_THERE)
-def test_an_operation_that_is_not_understood_is_told_with_its_line(tmp_path: Path, form: str) -> None:
-    """Whatever the format; a specification of somebody's own says it as well."""
+def test_a_malformed_operation_is_reported_with_its_line(tmp_path: Path, form: str) -> None:
+    """This holds for every format and for user specifications."""
     path, own = tmp_path / "h", tmp_path / "own.py"
     text = WRONG_THERE[form]
     path.write_text(text)
@@ -354,7 +354,7 @@ TRANSACTIONS = b"""
 """
 
 
-def test_transactions_are_held_to_a_level_of_isolation(tmp_path: Path) -> None:
+def test_transactions_are_checked_for_an_isolation_level(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_bytes(TRANSACTIONS)
     verdict = check(path, "list-append")

@@ -96,7 +96,7 @@ def under(key: int, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("model", [*(model for model in RECORDED if model != "set"), "mutex"])
-def test_keys_of_every_model_are_judged_by_themselves(model: str, tmp_path: Path) -> None:
+def test_every_model_checks_keys_separately(model: str, tmp_path: Path) -> None:
     """The same history under two keys, in turns: valid; and the one of the second key changed."""
     path = tmp_path / "h.edn"
     rows, (right, wrong) = RECORDED["owned-mutex" if model == "mutex" else model]
@@ -123,7 +123,7 @@ def test_a_set_that_is_only_read_as_a_whole_is_a_growing_one(tmp_path: Path) -> 
     assert verdict.reason.endswith("(decided by the chain of reads)")
 
 
-def test_a_set_of_somebodys_own_is_read_as_it_says(tmp_path: Path) -> None:
+def test_a_user_set_is_not_replaced_by_grow_set(tmp_path: Path) -> None:
     (tmp_path / "own.py").write_text(
         "from killpoint.properties import Set\n\n\nclass Counted(Set):\n"
         "    def partition(self, operation): return None\n\n"
@@ -181,7 +181,7 @@ def test_registers_whose_calls_leave_room_for_a_version_have_versions(tmp_path: 
 
 
 @pytest.mark.parametrize("model", ["owned-mutex", "reentrant-mutex", "fenced-mutex"])
-def test_a_lock_whose_answers_name_the_client_is_held_by_that(tmp_path: Path, model: str) -> None:
+def test_a_lock_owner_is_taken_from_the_results(tmp_path: Path, model: str) -> None:
     """As in Jepsen's test of Hazelcast, where each call has a name of its own; of those that crashed the thread tells."""
     path = tmp_path / "history.edn"
 
@@ -204,7 +204,7 @@ def test_a_lock_may_be_locked_and_unlocked(tmp_path: Path) -> None:
     assert check(path, "mutex").status is Status.INVALID
 
 
-def test_times_that_jepsen_did_not_know_are_none(tmp_path: Path) -> None:
+def test_unknown_jepsen_times_are_ignored(tmp_path: Path) -> None:
     text = edn([(0, "write", "1", "1"), (1, "read", "nil", "1")])
     (tmp_path / "history.edn").write_text(text.replace("{", "{:time -1 "))
     (tmp_path / "other.edn").write_text(text)
@@ -219,7 +219,7 @@ def test_an_attempt_that_returned_false_was_refused(tmp_path: Path) -> None:
     assert check(path, "cas-register").status is Status.VALID
 
 
-def test_the_first_read_that_is_wrong_is_told_with_its_line(tmp_path: Path) -> None:
+def test_the_first_invalid_read_is_reported_with_its_line(tmp_path: Path) -> None:
     """Though every later one is as well."""
     rows = [(0, "write", "1", "1"), (0, "write", "2", "2"), *((1, "read", "nil", value) for value in "2211111")]
     path = tmp_path / "history.edn"
@@ -229,7 +229,7 @@ def test_the_first_read_that_is_wrong_is_told_with_its_line(tmp_path: Path) -> N
     assert "1 read()     #8 .. #9   line 9   -> 1   cannot be placed" in verdict.evidence.lines[-1]
 
 
-def test_what_was_still_open_at_the_first_violation_is_told_with_its_end(tmp_path: Path) -> None:
+def test_operations_open_at_the_first_violation_show_their_outcome(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     rows = [
         *(":process 0 :type :invoke :f :write :value 200", ":process 1 :type :invoke :f :read", ":process 1 :type :ok :f :read :value 200"),
@@ -259,7 +259,7 @@ def test_a_swap_to_false_that_is_echoed_was_not_refused(tmp_path: Path) -> None:
     assert check(path, "cas-register").status is Status.INVALID
 
 
-def test_a_store_may_have_one_key_that_nobody_names(tmp_path: Path) -> None:
+def test_a_store_may_have_one_implicit_key(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, "put", '"a"', '"a"'), (0, "append", '"b"', '"b"'), (0, "get", "nil", '"ab"')]))
     assert check(path, "kv").status is Status.VALID
@@ -280,7 +280,7 @@ class Heap(Specification):
 """
 
 
-def test_a_specification_of_ones_own_is_given_what_was_written_down_whatever_its_functions_are_called(tmp_path: Path) -> None:
+def test_a_user_specification_gets_operations_unnormalized(tmp_path: Path) -> None:
     (tmp_path / "heap.py").write_text(HEAP)
     path = tmp_path / "h.edn"
     rows = [(0, "put", "7", "1"), (0, "put", "3", "2"), (0, "take", "nil", "3")]
@@ -319,7 +319,7 @@ def by_key(*rows: tuple[str, str, str, str, str]) -> str:
         ("counter", [("add", ":x", "5", "5", "ok"), ("read", ":x", "nil", "5", "ok")], Status.VALID),
     ],
 )
-def test_what_names_its_key_in_a_field_is_about_that_object(
+def test_a_key_field_selects_the_object(
     model: str, rows: list[tuple[str, str, str, str, str]], status: Status, tmp_path: Path
 ) -> None:
     path = tmp_path / "h.edn"

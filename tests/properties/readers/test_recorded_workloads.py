@@ -128,7 +128,7 @@ def under(key: int, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("model", sorted({*RECORDED} - {"causal-reverse", "sequential-inserts", "kafka", "lease", "stats"}))
-def test_keys_of_a_recorded_workload_are_judged_by_themselves(model: str, tmp_path: Path) -> None:
+def test_workloads_check_keys_separately(model: str, tmp_path: Path) -> None:
     """The same history twice under two keys, in turns, would be none of one object."""
     rows, (word, other), kind = RECORDED[model]
     path = tmp_path / "h.edn"
@@ -142,7 +142,7 @@ def test_keys_of_a_recorded_workload_are_judged_by_themselves(model: str, tmp_pa
     assert (verdict.evidence.kind, verdict.evidence.lines[0]) == (kind, "Of key 2:")
 
 
-def test_a_lease_that_was_refused_is_nobodys(tmp_path: Path) -> None:
+def test_a_refused_lease_has_no_holder(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     row = "{{:process {0} :type {1} :f :acquire :value {2} :time {3}000000000}}\n"
     for answer, expected in (("false", Status.VALID), ("true", Status.INVALID)):
@@ -157,7 +157,7 @@ def test_tokens_of_leases_may_be_numbers_in_texts(tmp_path: Path) -> None:
     assert check(path, "lease").reason.startswith("stale-token")
 
 
-def test_who_counts_all_operations_does_not_mind_their_keys(tmp_path: Path) -> None:
+def test_stats_ignores_keys(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     rows = [(0, "write", "[1 0]", "[1 0]"), (0, "cas", "[1 [0 1]]", "[1 [0 1]]"), (0, "read", "[2 nil]", "[2 nil]")]
     failed = "{{:process 0 :type {} :f :cas :value [2 [0 1]]}}\n"
@@ -174,7 +174,7 @@ def test_leases_may_go_by_key(tmp_path: Path) -> None:
         assert check(path, "lease", options={"duration": "10"}).status is expected
 
 
-def test_keys_of_transactions_are_judged_by_themselves(tmp_path: Path) -> None:
+def test_transactions_check_keys_separately(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     rows = [(key, "txn", f"[{key} [[:append :x 1] [:r :x nil]]]", f"[{key} [[:append :x 1] [:r :x [1]]]]") for key in (7, 8)]
     path.write_text(edn(rows))
@@ -185,7 +185,7 @@ def test_keys_of_transactions_are_judged_by_themselves(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("model", ["long-fork", "rw-register"])
-def test_transactions_may_go_by_what_they_do(model: str, tmp_path: Path) -> None:
+def test_transactions_may_be_labelled_read_or_write(model: str, tmp_path: Path) -> None:
     rows = [
         *(("write", "[[:w 0 1]]", "[[:w 0 1]]"), ("write", "[[:w 1 1]]", "[[:w 1 1]]")),
         *(("read", "[[:r 0 nil] [:r 1 nil]]", "[[:r 0 1] [:r 1 nil]]"), ("read", "[[:r 0 nil] [:r 1 nil]]", "[[:r 0 nil] [:r 1 1]]")),
@@ -203,14 +203,14 @@ def test_every_workload_has_a_recorded_history() -> None:
     assert {*RECORDED, "unhandled-errors"} == {*CHECKERS}
 
 
-def test_what_maelstrom_broadcasts_is_added(tmp_path: Path) -> None:
+def test_maelstrom_broadcasts_count_as_adds(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     calls = [("invoke", "broadcast", "3"), ("ok", "broadcast", "3"), ("invoke", "read", "nil"), ("ok", "read", "[3]")]
     path.write_text("".join(f"{{:process 0, :type :{kind}, :f :{function}, :value {value}}}\n" for kind, function, value in calls))
     assert check(path, "set-full").status is Status.VALID
 
 
-def test_errors_of_a_recorded_history_are_told(tmp_path: Path) -> None:
+def test_errors_of_a_recorded_history_are_reported(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     lines = [f"{{:process {p} :type :{end} :f :read :value nil{error}}}" for p in range(3) for end, error in (
         ("invoke", ""), ("info", " :error [:timeout \"n1\"]"))]  # fmt: skip
@@ -230,7 +230,7 @@ def test_an_exception_is_an_error_however_it_is_written(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("error", ['', ' :error "indeterminate: boom"'])
 def test_errors_are_told_apart_by_their_exceptions(error: str, tmp_path: Path) -> None:
-    """Jepsen's interpreter says the same of everything that nobody caught, and adds the exception."""
+    """Jepsen's interpreter gives every uncaught exception the same error text, and adds the exception."""
     path = tmp_path / "h.edn"
     via = "#error {{:cause nil, :via [{{:type java.lang.{}, :message \"boom\", :at [a b \"c\" 1]}}], :trace [[a b \"c\" 1]]}}"
     lines = []
@@ -250,7 +250,7 @@ def test_errors_are_told_apart_by_their_exceptions(error: str, tmp_path: Path) -
     assert "a.B 1 time, as 0 read() -> unknown (a.B: boom)" in check(path, "unhandled-errors").reason
 
 
-def test_our_own_format_says_the_same(tmp_path: Path) -> None:
+def test_the_native_format_gives_the_same_verdict(tmp_path: Path) -> None:
     path = tmp_path / "h.jsonl"
     balances = [[[0, 10], [1, 7]], [[0, 7], [1, 10]]]
     lines = ['{"format":"killpoint-history","version":1}']
@@ -300,7 +300,7 @@ def test_parameters_of_a_workload(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("word", "value"), [("5", "5"), ("five", '"five"'), ('"five"', ":five"), ("true", "true"), ("-1.5", "-1.5")])
-def test_registers_may_begin_with_something(word: str, value: str, tmp_path: Path) -> None:
+def test_registers_accept_an_initial_value(word: str, value: str, tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, "read", "nil", value)]))
     for model in ("register", "cas-register"):
@@ -330,7 +330,7 @@ def test_assumptions_about_registers_of_transactions_may_be_made(tmp_path: Path)
         check(path, "list-append", options={"sequential-keys": "true"})
 
 
-def test_the_list_tells_of_functions_and_parameters() -> None:
+def test_the_list_shows_functions_and_options() -> None:
     told = models()
     assert told["bank"].endswith("[read, transfer] [options: total, negative, accounts]")
     assert "[any function]" in told["stats"]
@@ -360,7 +360,7 @@ def test_the_documentation_has_every_workload_with_its_functions_and_parameters(
         ("Ad", "set-final", "add"),
     ],
 )
-def test_a_slip_in_a_name_hides_nothing(slip: str, model: str, meant: str, tmp_path: Path) -> None:
+def test_a_misspelled_function_is_rejected(slip: str, model: str, meant: str, tmp_path: Path) -> None:
     """A workload looks at its own functions only, so it would find nothing wrong."""
     path = tmp_path / "h.jsonl"
     rows = [{"process": 0, "type": kind, "f": function, "value": 1} for function in (meant, slip) for kind in ("invoke", "ok")]
@@ -370,7 +370,7 @@ def test_a_slip_in_a_name_hides_nothing(slip: str, model: str, meant: str, tmp_p
     assert check(path, "stats").status is Status.VALID
 
 
-def test_the_lines_of_what_is_wrong_are_told(tmp_path: Path) -> None:
+def test_evidence_includes_line_numbers(tmp_path: Path) -> None:
     path = tmp_path / "h.jsonl"
     path.write_text("\n".join(json.dumps({"process": 0, "type": kind, "f": "generate", "value": 1}) for kind in ("invoke", "ok") * 2))
     assert str(check(path, "unique-ids")).endswith("(lines 1 and 3 of the file)")
@@ -403,7 +403,7 @@ def test_reads_of_one_register_may_name_the_replica_that_is_asked() -> None:
     assert check(log.history(), "register").status is Status.VALID
 
 
-def test_a_drain_may_tell_its_dequeues_one_by_one(tmp_path: Path) -> None:
+def test_a_drain_may_record_its_dequeues_separately(tmp_path: Path) -> None:
     """As in Jepsen's test of Disque, which records them while the drain goes on."""
     path = tmp_path / "history.edn"
     drain = edn([(1, "drain", "nil", ":exhausted")]).splitlines(keepends=True)
@@ -414,7 +414,7 @@ def test_a_drain_may_tell_its_dequeues_one_by_one(tmp_path: Path) -> None:
     assert check(path, "total-queue").status is Status.INVALID
 
 
-def test_accounts_that_there_are_not(tmp_path: Path) -> None:
+def test_bank_handles_unknown_accounts(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_text(edn([(0, "read", "nil", "[10 10 10]"), (0, "read", "nil", "[10 20]")]))
     assert "missing-account" in check(path, "bank").reason
@@ -424,7 +424,7 @@ def test_accounts_that_there_are_not(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("model", "function"), [("set-full", "del"), ("set-final", "rem"), ("counter-bounds", "add-and-get")])
-def test_what_changes_it_under_another_name_is_not_passed_over(tmp_path: Path, model: str, function: str) -> None:
+def test_unknown_mutating_functions_are_not_ignored(tmp_path: Path, model: str, function: str) -> None:
     path = tmp_path / "history.edn"
     path.write_text(edn([(0, "add", "1", "1"), (0, function, "1", "1"), (0, "read", "nil", "2")]))
     with pytest.raises(ReadError, match=f"{function} also changes the state"):
@@ -433,7 +433,7 @@ def test_what_changes_it_under_another_name_is_not_passed_over(tmp_path: Path, m
 
 @pytest.mark.parametrize("value", ["{}", "[:x {}]"])
 @pytest.mark.parametrize("model", ["counter", "counter-bounds"])
-def test_what_changes_of_a_counter_returned_is_not_looked_at_and_that_is_said(tmp_path: Path, model: str, value: str) -> None:
+def test_the_verdict_notes_that_increment_results_are_unchecked(tmp_path: Path, model: str, value: str) -> None:
     path = tmp_path / "history.edn"
     rows = [(0, "inc", "nil", "1"), (1, "inc", "nil", "1"), (0, "read", "nil", "2")]
     path.write_text(edn([(process, function, value.format(given), value.format(answer)) for process, function, given, answer in rows]))

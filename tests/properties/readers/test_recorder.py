@@ -1,4 +1,4 @@
-"""A recorder writes down what clients see, so that what it says can be judged."""
+"""`Recorder` turns client calls into a history that can be checked."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_the_documented_test_finds_a_store_that_forgets() -> None:
         test(Store(forgets=True))
 
 
-def test_what_raises_has_an_unknown_outcome_and_goes_on_as_another(tmp_path: Path) -> None:
+def test_an_exception_is_an_unknown_outcome_and_renames_the_process(tmp_path: Path) -> None:
     log = Recorder()
     with pytest.raises(TimeoutError), log.call(1, "put", ("x", [1, {2}])):
         raise TimeoutError("no answer")
@@ -68,7 +68,7 @@ def test_what_raises_has_an_unknown_outcome_and_goes_on_as_another(tmp_path: Pat
     assert check(tmp_path / "history.jsonl", "kv").status is Status.VALID
 
 
-def test_what_failed_for_sure_did_so_whatever_is_raised() -> None:
+def test_fail_overrides_a_later_exception() -> None:
     log = Recorder()
     with suppress(ConnectionError), log.call("a", "write", 1) as attempt:
         attempt.fail("not the leader")
@@ -84,8 +84,8 @@ def test_what_failed_for_sure_did_so_whatever_is_raised() -> None:
         assert verdict
 
 
-def test_what_was_recorded_is_checked_as_a_file_is() -> None:
-    """Whoever says false of an attempt that was refused, or names keys, need not know how a specification wants to be told."""
+def test_a_recorder_is_checked_like_a_file() -> None:
+    """Refused attempts and keys are normalized as they are for a file."""
     log = Recorder()
     for client, function, argument, result in (
         ("a", "write", ("x", 1), None),
@@ -102,14 +102,14 @@ def test_what_was_recorded_is_checked_as_a_file_is() -> None:
 
 @dataclass
 class Document:
-    """What a store may return."""
+    """A sample result type."""
 
     name: str
     pages: list[int]
 
 
 class Colour(Enum):
-    """What a store may hold."""
+    """A sample stored value."""
 
     RED = 1
 
@@ -127,7 +127,7 @@ class Colour(Enum):
         (np.arange(3), (0, 1, 2)),
     ],
 )
-def test_what_programs_pass_around_becomes_a_value(value: object, recorded: object, tmp_path: Path) -> None:
+def test_common_python_objects_become_history_values(value: object, recorded: object, tmp_path: Path) -> None:
     log = Recorder()
     with log.call("a", "write", value):
         pass
@@ -138,7 +138,7 @@ def test_what_programs_pass_around_becomes_a_value(value: object, recorded: obje
     assert check(tmp_path / "history.jsonl", "register").status is Status.VALID
 
 
-def test_what_is_no_value_is_told_at_once_and_spoils_nothing() -> None:
+def test_an_unsupported_value_raises_at_once_and_leaves_the_history_valid() -> None:
     log = Recorder()
     with pytest.raises(HistoryError, match="is no value of a history: record a text or a number"), log.call("a", "write", object):
         pass

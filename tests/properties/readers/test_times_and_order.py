@@ -1,4 +1,4 @@
-"""Order and times of a file that cannot both be right are refused; threads that write late, with one clock, are not."""
+"""Timestamps that contradict the file's order are rejected.  Threads that log late with one clock are accepted."""
 
 import io
 import json
@@ -32,7 +32,7 @@ def client(process: int) -> list[Row]:
 
 
 @pytest.mark.parametrize("whole", [False, True])
-def test_files_of_clients_put_one_behind_the_other_are_refused(tmp_path: Path, whole: bool) -> None:
+def test_concatenated_client_logs_are_rejected(tmp_path: Path, whole: bool) -> None:
     rows = client(0) + client(1)
     path = tmp_path / "all.json"
     path.write_text(json.dumps(rows, indent=0).replace("\n", "").replace("},", "},\n") if whole else "\n".join(map(json.dumps, rows)))
@@ -45,7 +45,7 @@ def test_files_of_clients_put_one_behind_the_other_are_refused(tmp_path: Path, w
 
 
 def contradictory(rows: list[Row]) -> bool:
-    """Every pair of operations, looked at by itself."""
+    """The oracle, which compares every pair of operations."""
     calls = []
     for place, begin in enumerate(rows):
         if begin["type"] == "invoke":
@@ -61,7 +61,7 @@ def contradictory(rows: list[Row]) -> bool:
     return False
 
 
-def test_what_is_refused_is_what_pairs_of_operations_say() -> None:
+def test_the_order_check_agrees_with_a_pairwise_oracle() -> None:
     source = random.Random("times and order")
     found = {True: 0, False: 0}
     for _ in range(2000):
@@ -81,8 +81,8 @@ def test_what_is_refused_is_what_pairs_of_operations_say() -> None:
     assert min(found.values()) > 200, found
 
 
-def test_late_threads_with_one_clock_are_believed() -> None:
-    """Each takes the time, and writes it down whenever it is its turn again."""
+def test_delayed_threads_with_one_clock_are_accepted() -> None:
+    """Each thread takes a timestamp and logs it on its next turn."""
     source = random.Random("late threads")
     backwards = 0
     for _ in range(300):
@@ -102,7 +102,7 @@ def test_late_threads_with_one_clock_are_believed() -> None:
     assert backwards > 200
 
 
-def test_operations_of_one_moment_have_the_events_that_are_theirs() -> None:
+def test_operations_with_equal_times_keep_their_events() -> None:
     source = random.Random("one moment")
     moved = 0
     for _ in range(300):

@@ -82,7 +82,7 @@ def ended(history: History) -> History:
 
 
 @pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
-def test_what_is_written_is_read_back(form: str) -> None:
+def test_exports_round_trip(form: str) -> None:
     source = random.Random(form)
     for _ in range(HISTORIES):
         history = random_history(source, STRANGE, FUNCTIONS, NAMES)
@@ -135,7 +135,7 @@ STORE_LINES = [
 
 
 def as_porcupine_reads(data: bytes, expressions: list[str]) -> None:
-    """Follow its parser: a process calls, and returns before it calls again; what no expression takes it passes over."""
+    """Imitate Porcupine's parser: calls and returns alternate per process, and unmatched lines are skipped."""
     calling: set[str] = set()
     for line in data.decode().splitlines():
         match = next((found for found in map(re.compile, expressions) if found.search(line)), None)
@@ -202,7 +202,7 @@ def test_stores_are_written_as_porcupine_reads_them() -> None:
     as_porcupine_reads(data, STORE_LINES)
 
 
-def test_what_says_nothing_is_left_out_for_porcupine() -> None:
+def test_uninformative_operations_are_dropped_for_porcupine() -> None:
     """Its parser takes a get without an end for one that found nothing."""
     text = b"""{:process 0, :type :invoke, :f :put, :key "x", :value "1"}
 {:process 0, :type :ok, :f :put, :key "x", :value "1"}
@@ -235,7 +235,7 @@ def test_what_says_nothing_is_left_out_for_porcupine() -> None:
         ('{:process 0 :type :invoke :f :put :key "x" :value "a\\"b"}', "is none of the plain texts"),
     ],
 )
-def test_what_porcupine_cannot_hold_is_said(text: str, words: str, tmp_path: Path) -> None:
+def test_values_that_porcupine_cannot_hold_are_rejected(text: str, words: str, tmp_path: Path) -> None:
     target = tmp_path / "out"
     with pytest.raises(ExportError) as caught:
         write_as(read(text.encode()), target, "porcupine")
@@ -243,7 +243,7 @@ def test_what_porcupine_cannot_hold_is_said(text: str, words: str, tmp_path: Pat
     assert not target.exists()
 
 
-def test_what_has_no_words_is_said(tmp_path: Path) -> None:
+def test_dropped_data_is_listed_in_the_notes(tmp_path: Path) -> None:
     history = History(EVENTS)
     notes = write_as(history, tmp_path / "out.edn", "edn")
     assert notes[0] == "what hosts said of themselves was left out (1 times): only our own format has a place for it"
@@ -259,7 +259,7 @@ def test_what_has_no_words_is_said(tmp_path: Path) -> None:
     assert read_history(tmp_path / "out.jsonl") == history
 
 
-def test_elle_and_its_like_find_what_they_look_for() -> None:
+def test_exports_have_the_fields_that_elle_needs() -> None:
     text = b"""{:index 0 :process 1 :type :invoke :value [[:append 253 1] [:r "x" nil]]}
 {:index 1 :process 1 :type :ok :value [[:append 253 1] [:r "x" [3 4]]]}
 {:index 2 :process :nemesis :type :info :f :start}
@@ -276,7 +276,7 @@ def test_elle_and_its_like_find_what_they_look_for() -> None:
 
 
 def test_knossos_takes_the_value_of_an_end_for_the_argument() -> None:
-    """So a write whose result says nothing repeats it, and the result comes back all the same."""
+    """The completion of a write repeats the argument, and the real result still survives a round trip."""
     for result, told in ((None, b"nil"), (True, b"true")):
         history = History([Invoke(0, 0.0, "0", 0, "write", 3), Complete(1, 0.5, "0", 0, Outcome.OK, result)])
         data = written(history, "edn")
@@ -309,7 +309,7 @@ def test_attempts_that_returned_false_are_failures_for_others() -> None:
     assert read(written(history, "jsonl")) == history
 
 
-def test_every_format_says_what_it_is() -> None:
+def test_every_format_has_a_description() -> None:
     assert list(FORMATS) == ["jsonl", "edn", "elle", "porcupine"]
     with pytest.raises(ExportError, match="there is no format 'xml': choose one of jsonl, edn, elle, porcupine"):
         export(History([]), "xml")
