@@ -150,4 +150,4 @@ def _to_value(thing: object) -> Value:
         return bytes(thing)
     if thing is None or isinstance(thing, bool | int | float | Fraction | str | bytes | Struct):
         return thing
-    raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is no value of a history: record a text or a number that stands for it")
+    raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is not a supported history value: record a string or number instead")

@@ -149,7 +149,7 @@ def none_fits(functions: Iterable[str]) -> str:
     unknown = [function for function in called if function not in known]
     if unknown:
         return f"no model knows {' or '.join(unknown[:8])}, but one of your own may: --model file.py:Name (see docs/checking.md)"
-    return f"no model knows all of {', '.join(called)}, but several may be asked, with commas between (--list says what each knows)"
+    return f"no model knows all of {', '.join(called)}, but you can give several, separated by commas (--list shows their functions)"
 
 
 def options_of(model: Configurable) -> dict[str, str]:

@@ -36,7 +36,7 @@ WRITES = frozenset({"append", "cas", "put", "write"})
 FROM_NOWHERE = (f"{NEVER_WRITTEN} {{}}", NEVER_PUT, NEVER_ADDED)
 """The phrases that specialized checkers use for a value that no operation wrote."""
 
-OPTION = "with the option {} it is right: then that is what was there at the beginning"
+OPTION = "with the option {} the history is valid: that may be the initial value"
 
 LONGEST_NUMBER = 30
 
@@ -66,7 +66,7 @@ def advised(verdict: Verdict, specification: Specification, operations: Sequence
     if writer is not None and writer.invoked < returned(found):
         if writer.outcome is not Outcome.FAIL:
             return verdict
-        advice = f"{_called(writer)} ended `fail`, so it surely did not happen; what timed out ends `info`"
+        advice = f"{_called(writer)} ended `fail`, so it surely did not happen; record a timeout as `info`"
     else:
         advice = _initial_value_hint(value, each, specification, operations, limits)
         if writer is not None:
@@ -132,11 +132,11 @@ def overlooked(verdict: Verdict, specification: Specification, operations: Seque
         known = dict(specification.initial_values)
         found = (pair for _one, *pair in unwritten(specification, operations) if pair[1] is not None and pair[0] not in known)
         if pair := next(found, None):
-            said = f"nobody wrote {render(pair[1])} to {render(pair[0])}, so that is taken to have been there at the beginning"
-            return but(verdict, f"{said}; the option initial=nil says that there was nothing")
+            said = f"nobody wrote {render(pair[1])} to {render(pair[0])}, so it is assumed to be the initial value"
+            return but(verdict, f"{said}; use the option initial=nil if the registers began empty")
     if isinstance(specification, Mutex) and verdict.status is Status.INVALID:
         if any(one.ok and type(one.result) is int and one.result == 0 for one in operations if one.function == "acquire"):
-            return but(verdict, "an acquire returned 0; if that says that it was refused, it ended `fail`")
+            return but(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
         names = dict.fromkeys(one.argument for one in operations if one.argument is not None)
         if len(names) > 1:
             told = " and ".join(map(render, [*names][:2]))
@@ -158,7 +158,7 @@ def mistyped(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
         if value not in given and (other := next((one for one in others if one in given), None)) is not None:
             text, plain = (value, other) if isinstance(value, str) else (other, value)
             kind = "a truth value" if isinstance(plain, bool) else "a number"
-            return but(verdict, f"{render(plain)} is {kind} and {render(text)} a text, so they are not the same: record both alike")
+            return but(verdict, f"{render(plain)} is {kind} and {render(text)} a string, so they differ: record both with one type")
     return verdict
 
 
@@ -197,14 +197,14 @@ def unanswered(verdict: Verdict, operations: Iterable[Operation]) -> Verdict:
         if one.ok and one.function in ASKING:
             answers[one.function] = answers.get(one.function, False) or one.result is not None
     silent = [function for function, answered in answers.items() if not answered]
-    return but(verdict, f"{silent[0]} never returned anything: what it returns belongs in `attempt.result`") if silent else verdict
+    return but(verdict, f"{silent[0]} never returned anything: assign its result to `attempt.result`") if silent else verdict
 
 
 def unread(verdict: Verdict, operations: Sequence[Operation], *, keyed: bool = False) -> Verdict:
     """Note in a counter's verdict that the results of increments are not checked.  `keyed` means that arguments are (key, amount)."""
     changes = (one for one in operations if one.function in SIGNS and one.ok and one.result != one.argument)
     telling = next((one for one in changes if type(one.result[-1] if keyed and isinstance(one.result, tuple) else one.result) is int), None)
-    return verdict if telling is None else but(verdict, f"only reads are looked at, and not what {telling.function} returned")
+    return verdict if telling is None else but(verdict, f"only reads are checked, not the results of {telling.function}")
 
 
 def but(verdict: Verdict, advice: str) -> Verdict:

@@ -108,8 +108,8 @@ def _check_isolation(isolation: str, names: Sequence[str]) -> None:
         hint = f"did you mean {' or '.join(near)}?" if near else f"choose one of {', '.join(LEVELS)}"
         raise UnknownModelError(f"there is no level of isolation {isolation!r}: {hint}")
     if not any(name in WORKLOADS for name in names):
-        what = f"a level of isolation is for transactions ({' and '.join(WORKLOADS)})"
-        raise UnknownModelError(f"{what}, and {' and '.join(names)} is none of them")
+        what = f"an isolation level is for transactions ({' and '.join(WORKLOADS)})"
+        raise UnknownModelError(f"{what}, not for {' and '.join(names)}")
 
 
 def _check_consistency(consistency: str, names: Sequence[str], isolation: str | None) -> None:
@@ -117,16 +117,16 @@ def _check_consistency(consistency: str, names: Sequence[str], isolation: str | 
     if kind not in CONSISTENCY:
         raise UnknownModelError(f"there is no consistency {consistency!r}: choose one of {', '.join(CONSISTENCY)}")
     if isolation is not None:
-        raise UnknownModelError("transactions are held to a level of isolation or sessions to a guarantee: give one of the two")
+        raise UnknownModelError("an isolation level and a consistency cannot be combined: give one of the two")
     if any(name in WORKLOADS for name in names) and kind not in GUARANTEES:
-        what = f"of transactions sessions may have guarantees ({', '.join(GUARANTEES)}), and for all else there are levels of isolation"
+        what = f"transactions take a session guarantee ({', '.join(GUARANTEES)}) or an isolation level"
         raise UnknownModelError(f"{what}: {kind} is neither")
     if all(checker is not None and checker.kind == "workload" for checker in map(find_checker, names)):
         raise UnknownModelError(f"a consistency is for specifications and transactions, and {' and '.join(names)} is neither")
     if kind == "k-atomic" and not (value.isascii() and value.isdigit() and int(value[:9]) > 0):
-        raise UnknownModelError(f"how many versions? k-atomic=2, say, and not {consistency!r}")
+        raise UnknownModelError(f"k-atomic needs a number of versions, such as k-atomic=2, not {consistency!r}")
     if kind == "staleness" and not _is_time(value):
-        raise UnknownModelError(f"how many seconds? staleness=0.5, say, and not {consistency!r}")
+        raise UnknownModelError(f"staleness needs a number of seconds, such as staleness=0.5, not {consistency!r}")
     if given and kind not in ("k-atomic", "staleness"):
         raise UnknownModelError(f"{kind} takes no number")
 
@@ -165,7 +165,7 @@ def _set_field(model: Configurable, field: str, text: str) -> Configurable:
     value: object = text
     if kind.startswith("bool"):
         if text not in ("true", "false"):
-            raise ValueError("it is true or false")
+            raise ValueError("it must be true or false")
         value = text == "true"
     elif kind.startswith("int"):
         value = _number(int, text, "a whole number")
@@ -193,7 +193,7 @@ def _parse_scalar(text: str) -> object:
     except msgspec.DecodeError:
         return text
     if isinstance(value, list | dict):
-        raise ValueError("it is a number, a text, true, false or nil")  # noqa: TRY004  # callers catch ValueError
+        raise ValueError("it must be a number, a string, true, false or nil")  # noqa: TRY004  # callers catch ValueError
     return value
 
 
@@ -201,4 +201,4 @@ def _number(kind: Callable[[str], float], text: str, what: str) -> float:
     try:
         return kind(text)
     except ValueError:
-        raise ValueError(f"it is {what}") from None
+        raise ValueError(f"it must be {what}") from None

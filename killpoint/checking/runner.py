@@ -136,7 +136,7 @@ def check(
         return _check_graph(read, model, timeout)
     if not isinstance(model, str):
         if options or isolation:
-            raise UnknownModelError(f"{guarded(model).name} takes no options here: give them to it when it is made")
+            raise UnknownModelError(f"{guarded(model).name} takes no options here: pass them to its constructor")
         question = Question.about(Linearizable(model).specification, consistency)
         return examine(history, question, timeout, gaps=gaps, ignored=ignored, told=told).verdict
     words = {name: value if isinstance(value, str) else msgspec.json.encode(value).decode() for name, value in (options or {}).items()}
@@ -190,7 +190,7 @@ def _reject_typos(history: History, question: Question, path: str | None) -> Non
     if not meant or any(map(is_user_model, question.names)):  # a user's specification may know these functions
         return
     found = next(one for one in history.operations if one.function in meant)
-    what = f"{found.function} is no operation of {' or '.join(question.names)}: did you mean {meant[found.function]}?"
+    what = f"{found.function} is not an operation of {' or '.join(question.names)}: did you mean {meant[found.function]}?"
     raise ReadError(what, path or IN_MEMORY, None if path is None else line_of(path, history.places([found.id])[found.id]))
 
 
@@ -245,7 +245,7 @@ def _check_model(question: Question, name: str, history: History, timeout: float
         if not alone or len(judged) == len(operations):
             return examined
         others = dict.fromkeys(one.function for one in operations if one.function not in (known or ()))
-        return examined._replace(verdict=but(examined.verdict, f"it does not look at {' and '.join(others)}"))
+        return examined._replace(verdict=but(examined.verdict, f"it does not check {' and '.join(others)}"))
     # A single model gets all operations, because an unknown function suggests that the user chose the wrong model.
     given = operations if alone else judged
     if name not in question.specifications:

@@ -46,7 +46,7 @@ def tested(verdict: Verdict, name: str, specification: Specification | None, ope
     if not what:
         return verdict
     remark = "".join(verdict.reason.partition(". But ")[1:])
-    return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was put to the test{remark}")
+    return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was tested{remark}")
 
 
 def _missing_operation(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:
@@ -55,7 +55,7 @@ def _missing_operation(name: str, each: Specification | None, operations: Sequen
         return ""  # workloads report this themselves, and the meaning of a user's functions is unknown
     given = [one for one in operations if one.function.lower() in BLIND_WRITES - {"delete"}]
     if given and all(one.argument is None for one in given) and all(one.result is None for one in operations):
-        return f"{given[0].function} that says what it was given"
+        return f"{given[0].function} with an argument"
     if any(_reveals_state(name, one) for one in known):
         return ""
     if isinstance(each, CasRegister) and any(one.outcome is Outcome.FAIL and each.evidence_of_failure(one) for one in operations):
@@ -99,5 +99,5 @@ def too_short(verdict: Verdict, seconds: float, specification: Specification, op
         return verdict
     why = f"a read was old, but by its times the whole history takes {lasted:.9f} s, so none could be {seconds:g} s behind"
     return msgspec.structs.replace(
-        verdict, status=Status.UNKNOWN, reason=f"{why}: if they are no nanoseconds, call the field time_ms, say, or time_us"
+        verdict, status=Status.UNKNOWN, reason=f"{why}: if the times are not in nanoseconds, name the field time_ms or time_us"
     )

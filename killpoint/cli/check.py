@@ -83,7 +83,7 @@ def _check_file(model: str, options: Namespace) -> Verdict:
         return _within_limits(model, options)
     verdict = in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
     if verdict is None:
-        why = f"not decided within {options.timeout:g} s, before the deadline, and what it was doing then could not be interrupted"
+        why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
     return verdict
 

@@ -63,7 +63,7 @@ def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     if not data:
         code = os.waitstatus_to_exitcode(status)
         how = f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
-        raise UsageError(f"the process that asked the specification {how}, without an answer")
+        raise UsageError(f"the process that ran the specification {how}, without an answer")
     answer = msgspec.msgpack.decode(data, type=_Answer)
     if answer.verdict is None:
         raise UsageError(answer.complaint)

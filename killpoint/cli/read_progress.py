@@ -39,7 +39,7 @@ class Reading:
             self._read = True
             if not self._quiet and time.monotonic() - self._began > LONG:
                 self._close()
-                tell(f"{total // MEGABYTE:,} MB are read; now operations are put together from them")
+                tell(f"{total // MEGABYTE:,} MB read; building the operations")
                 return
         self._pulse.tell("reading, MB", done // MEGABYTE, total // MEGABYTE, "")
         if not self._shown:

@@ -37,7 +37,7 @@ def on_disk(path: Path, seconds: float | None = None) -> Iterator[Path]:
             with Limits(seconds), kept.open("wb") as file:
                 shutil.copyfileobj(sys.stdin.buffer, file)
         except OSError as error:
-            raise UsageError(f"- cannot be read, and kept in {folder}: {error.strerror or error}") from None
+            raise UsageError(f"- cannot be read or stored in {folder}: {error.strerror or error}") from None
         try:
             yield kept
         except (ReadError, UsageError) as error:

@@ -101,7 +101,7 @@ class Table:
             try:
                 cells = next(rows, None)
             except csv.Error as error:
-                raise ReadError(f"this is no row of a table: {error}", self._path, begun) from None
+                raise ReadError(f"this is not a valid table row: {error}", self._path, begun) from None
             if cells is None:
                 return
             if begun <= above + 1 or not any(cell.strip() for cell in cells):
@@ -155,7 +155,7 @@ def _parse_cell(name: str, cell: str) -> object:
     if role_of(name)[0] in WORDS:
         return cell.removeprefix(":")
     if cell.lower() in MISSING_WORDS:
-        what = f"{name} is {cell}, which may be a text or nothing"
+        what = f"{name} is {cell}, which could be a string or a missing value"
         raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
     if cell.lower() in ("true", "false"):
         return cell.lower() == "true"

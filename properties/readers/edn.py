@@ -240,7 +240,7 @@ class EdnReader:
         if CLOSERS[opener] != token:
             raise self.error(f"a {token!r} does not close the {opener!r} of line {_line(block, at)}")
         if prefixes and prefixes[-1][0] == len(stack):
-            raise self.error(f"a tag stands before {token!r}")
+            raise self.error(f"a tag has no value before {token!r}")
         stack.pop()
         if opener == "#{":
             return _sorted(items)
@@ -266,11 +266,11 @@ class EdnReader:
         try:
             return bytes.fromhex(value if isinstance(value, str) else "not a text")
         except ValueError:
-            raise self.error(f"what stands behind {BYTES} is no text of hexadecimal digits") from None
+            raise self.error(f"{BYTES} must be followed by a string of hexadecimal digits") from None
 
     def _tag(self, token: str) -> str:
         if len(token) < 2 or not SYMBOL.fullmatch(token[1:]):
-            raise self.error(f"{_excerpt(token)} is no tag")
+            raise self.error(f"{_excerpt(token)} is not a valid tag")
         return token
 
     def _atom(self, token: str) -> Value:
@@ -360,7 +360,7 @@ def parse_values(text: str) -> list[Value]:
     except ReadError as error:
         raise ValueError(error.what) from None
     if not values:
-        raise ValueError(f"{_excerpt(text)} is no value")
+        raise ValueError(f"{_excerpt(text)} is not a value")
     return values
 
 

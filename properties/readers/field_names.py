@@ -198,7 +198,7 @@ class Strangers:
             ReadError: An unknown field could affect the verdict.
         """
         if self.found:
-            what = f"nobody knows what the field {next(iter(self.found))} means: call it {roles} if it is that, or leave it out with"
+            what = f"unknown field {next(iter(self.found))}: rename it to {roles} if it is one of those, or skip it with"
             raise ReadError(f"{what} --ignore {','.join(self.found)}", path)
 
 
@@ -234,9 +234,9 @@ class Bystanders(Strangers):
         """
         if self.found:
             name = next(iter(self.found))
-            what = f"has several values, so it may say which object an operation is about: call it {roles} if it does"
+            what = f"has several values, so it may name the operation's object: rename it to {roles} if it does"
             if simple(name) not in OBJECTS:
-                what = "says of what ended ok that it was refused, or may have been: then its type is fail, or info"
+                what = "suggests that an ok operation was refused or timed out: set its type to fail or info"
             raise ReadError(f"the field {name} {what}, or leave it out with --ignore {','.join(self.found)}", path)
 
 

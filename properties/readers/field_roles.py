@@ -100,7 +100,7 @@ class Layout(dict[str, str | None]):
     def __missing__(self, role: str) -> str | None:
         names = self.named.get(role, [])
         if len(names) > 1 and role not in names:
-            raise ValueError(f"{' and '.join(names)} may both be the {role}: call the right one {role}")
+            raise ValueError(f"{' and '.join(names)} could both mean {role}: rename the intended one to {role}")
         self[role] = role if role in names else names[0] if names else None
         return self[role]
 
@@ -131,7 +131,7 @@ def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> 
         return {"from": parts["from"], "to": parts["to"], "amount": value}
     strange = next((layout[role] for role, part in parts.items() if part is not None), None)
     if strange is not None:
-        what = f"{function} has no {strange} that anybody knows of: put what it was given into its value"
+        what = f"{function} does not take a field {strange}: put the whole argument into the field value"
         raise ValueError(f"{what}, or leave the field out with --ignore {strange}")
     return value
 
@@ -146,7 +146,7 @@ def endings(record: Mapping[Any, object], layout: Layout) -> tuple[str | None, o
     if isinstance(error, str) and error.strip().lower() in NO_ERROR:
         error = None
     if said is not None and (not isinstance(said, str) or said.lower() not in ENDINGS):
-        raise ValueError(f"how an operation ended is ok, fail, info or left out, and not {render(value_of(said))}")
+        raise ValueError(f"an operation's outcome must be ok, fail, info or absent, not {render(value_of(said))}")
     if isinstance(said, str):
         return ENDINGS[said.lower()], error
     unknown = error is not None or record.get(layout["succeeded"]) is False or record.get(layout["timeout"]) is True
@@ -183,7 +183,7 @@ class Times:
         if isinstance(time, str):
             return self._parse_date(names[0], time)
         if isinstance(time, bool) or not isinstance(time, int | float) or time != time or abs(time) == float("inf"):
-            raise ValueError(f"{names[0]} is a time, a number, and not {render(value_of(time))}")
+            raise ValueError(f"{names[0]} must be a number, not {render(value_of(time))}")
         if self._unit not in (None, unit):
             raise ValueError(f"{names[0]} is in another unit than the times before it")
         self._unit = unit
@@ -262,7 +262,7 @@ def dated(name: str, time: str) -> int:
     try:
         when = datetime.fromisoformat(FRACTION.sub("", time, 1))
     except ValueError:
-        raise ValueError(f"{name} is a time, a number or a date as ISO 8601 has it, and not {render(time)}") from None
+        raise ValueError(f"{name} must be a number or an ISO 8601 date, not {render(time)}") from None
     # Parse the fraction separately, because Go writes nine digits and datetime keeps only six.
     nanoseconds = int(fraction[1][:9].ljust(9, "0")) if fraction else 0
     return int((when if when.tzinfo else when.replace(tzinfo=UTC)).timestamp()) * UNITS["s"] + nanoseconds

@@ -50,7 +50,7 @@ SCHEDULE = re.compile(rb'\s*\{\s*"format"\s*:\s*"killpoint\.schedule/')
 HEADER = '{"format":"killpoint-history","version":1}'
 
 NO_HISTORY = (
-    "this is no history: expected a text log of Jepsen's, EDN (maps with :process, :type, :f and :value), JSON likewise, "
+    "this is not a history: expected a Jepsen log, EDN or JSON (maps with :process, :type, :f and :value), "
     f"or JSON Lines that begin with {HEADER}"
 )
 
@@ -100,7 +100,7 @@ def decode(file: BinaryIO, name: str, *, gaps: bool = False) -> History:
 def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collection[str] = (), halt: int | None = None) -> History:
     head = file.peek(SNIFFED)[:SNIFFED]
     if not head.strip():
-        raise ReadError("the file begins with much white space: this is no history" if len(head) == SNIFFED else "the file is empty", name)
+        raise ReadError("the file begins with 64 kB of whitespace: not a history" if len(head) == SNIFFED else "the file is empty", name)
     if looks_like_ours(head):
         return decode_history(file, name, halt=halt)
     if b"\0" in head:
@@ -114,13 +114,13 @@ def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collecti
     if SCHEDULE.match(head):
         raise ReadError("this is a schedule, not a history: `killpoint replay` runs it", name, 1)
     if lacks_header(head):
-        raise ReadError(f"this is an event of a history of ours, and the header is missing: begin the file with {HEADER}", name, 1)
+        raise ReadError(f"this is an event in Killpoint's format, but the header is missing: begin the file with {HEADER}", name, 1)
     if JSON_BEGINS.match(head) and JSON_OPERATION.search(head):
         return read_json(file, name, gaps=gaps, ignored=ignored, halt=halt)
     if other := JSON_FIELD.match(head):
         fields = other[1].decode()
-        what = f"this is JSON, but no history: operations have the fields process, type, f and value, and this begins with {fields}"
-        raise ReadError(f"{what}; how they look is in docs/checking.md, or record them with killpoint.Recorder", name, 1)
+        what = f"this is JSON, but not a history: operations have the fields process, type, f and value, and this begins with {fields}"
+        raise ReadError(f"{what}; see docs/checking.md for the format, or record them with killpoint.Recorder", name, 1)
     if EMPTY.fullmatch(head):
         raise ReadError(NO_OPERATION, name)
     if not EDN_BEGINS.match(head):

@@ -102,10 +102,10 @@ def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), h
     if halt is None:
         strangers.refuse(path, ROLES)
     if all(span.returned is None for span in spans):
-        raise ReadError("no operation has the time at which it returned, so nobody knows that any did: call it return", path)
+        raise ReadError("no operation has a return time: put it into a field named return", path)
     told = [span.result is not None or span.argument is not None for span in spans if span.function == "generate"]
     if told and not any(told):
-        raise ReadError("no generate has a result: whatever field has what came back is to be called result", path)
+        raise ReadError("no generate has a result: rename the field that holds it to result", path)
     # If a query function never has a result field, its value is the result.
     answering = {span.function for span in spans if span.answers}
     asking = {span.function for span in spans if span.function.lower() in ASKING} - answering
@@ -212,7 +212,7 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
     if not isinstance(process, int | str | None):
         raise ValueError(f"a process is a number or a name, and not {render(value_of(process))}")  # noqa: TRY004  # as above
     if function.lower() in ASKING and isinstance(result, dict):
-        raise ValueError(f"the result of {function} is an object here: put there only what came back")
+        raise ValueError(f"the result of {function} is an object here: record only the returned value")
     value = argument_in(record, layout, function)
     answers = layout["result"] is not None
     if function == TRANSACTION and not answers:

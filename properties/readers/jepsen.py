@@ -179,9 +179,9 @@ def _take_form(form: Form | None, reader: EdnReader, events: Events, recording: 
     if isinstance(form, tuple) and 3 <= len(form) <= len(FIELDS) and form[1] in ("invoke", "ok", "fail", "info"):
         form = dict(zip(FIELDS, form, strict=False))
     if not isinstance(form, dict):
-        raise reader.error("an operation is a map with :process, :type, :f and :value, and this is none")
+        raise reader.error("an operation is a map with :process, :type, :f and :value, but this is not a map")
     if "process" not in form and "type" not in form and _has_field(form.items(), "valid?"):
-        raise reader.error("these are the results of a check, and no history: Jepsen puts that beside them, as history.edn")
+        raise reader.error("these are the results of a check, not a history: use the history.edn in the same folder")
     try:
         take(events.named(form), recording)
     except ValueError as wrong:

@@ -111,7 +111,7 @@ def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
             raise ReadError("there is a NUL byte in the text", path, lines + block.count(b"\n", 0, block.index(b"\0")))
         last = block[block.rfind(b"\n") + 1 :]
         if len(last) >= LONGEST_LINE:
-            raise ReadError(f"the line is longer than {LONGEST_LINE} bytes: this is no log", path, lines + block.count(b"\n"))
+            raise ReadError(f"the line is longer than {LONGEST_LINE} bytes: this is not a log", path, lines + block.count(b"\n"))
         text = b"\n" + block
         calls: Sequence[Call] = CALL.findall(text)
         if odd := odd or _needs_line_parser(text, calls):
@@ -150,7 +150,7 @@ def _take_lines(recording: Recording, block: bytes, path: str, before: int) -> N
             places.append(before + place)
             calls.append(call)
         elif LIKE.search(line):
-            what = CUT if place == block.count(b"\n") else "this looks like an operation, and has no process, type, function and value"
+            what = CUT if place == block.count(b"\n") else "this looks like an operation, but its process, function or value is missing"
             raise ReadError(what, path, before + place)
     if wrong := _take(recording, calls):
         place, what = wrong

@@ -100,7 +100,7 @@ def read_records(
             take(events.named(element), recording)
         except ValueError as wrong:
             inner = _wrapper_field(element)
-            what = f"this is no operation; if those are in its field {inner}, put that list alone into a file" if inner else str(wrong)
+            what = f"this is not an operation; if the field {inner} lists them, save only that list" if inner else str(wrong)
             raise records.error(what) from None
     return _finish(recording, strangers, first, path)
 
@@ -255,7 +255,7 @@ class Lines:
 
 def _map_of(element: object) -> dict[str, object]:
     if not isinstance(element, dict):
-        raise ValueError("an operation is a map with process, type, f and value, and this is none")  # noqa: TRY004  # callers catch ValueError
+        raise ValueError("an operation is a map with process, type, f and value, but this is not a map")  # noqa: TRY004  # callers catch ValueError
     return element
 
 

@@ -131,7 +131,7 @@ class Elements:
 
 
 def _constant(name: str) -> float:
-    raise ValueError(f"{name} is no value of JSON")
+    raise ValueError(f"{name} is not valid JSON")
 
 
 def value_of(value: object, depth: int = 0) -> Value:

@@ -133,7 +133,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
             _append_event(event, columns, slots)
         except msgspec.ValidationError as error:
             hint = f": an outcome is {OUTCOMES}" if str(error).endswith("`$.outcome`") else ""
-            raise ReadError(f"this is no event: {error}{hint}", path, number) from None
+            raise ReadError(f"this is not a valid event: {error}{hint}", path, number) from None
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             truncated = line[-1:] != b"\n"
             raise ReadError("the file ends here: it seems to be truncated" if truncated else f"{error}", path, number) from None
@@ -229,7 +229,7 @@ def plain(value: Value) -> object:
         return {"$ratio": str(value)}
     if isinstance(value, msgspec.Struct):
         return [plain(getattr(value, name)) for name in value.__struct_fields__]
-    raise HistoryError(f"{render(value)} ({type(value).__name__}) is no value of a history, so it cannot be written")
+    raise HistoryError(f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written")
 
 
 def _restore_values(event: Event) -> Event:
@@ -258,7 +258,7 @@ def _value(value: object, depth: int = 0) -> Value:
             ((name, text),) = value.items()
             if isinstance(text, str) and name in TAGGED:
                 return TAGGED[name](text)
-        raise ValueError("a value is no object, except {$bytes}, {$float}, {$int} and {$ratio}")
+        raise ValueError("a value cannot be an object, except {$bytes}, {$float}, {$int} and {$ratio}")
     return value
 
 
@@ -279,7 +279,7 @@ def _ratio(text: str) -> Fraction:
     if not slash:
         return Fraction(_integer(numerator))
     if not _integer(denominator):
-        raise ValueError("a ratio has no 0 below")
+        raise ValueError("a ratio's denominator cannot be 0")
     return Fraction(_integer(numerator), _integer(denominator))
 
 

@@ -161,7 +161,7 @@ class Recording:
                     "a process has one operation at a time"
                 )
             if self._uninvoked:
-                raise ValueError("this is the first invocation, and what ended before it had none: the beginning of the history is missing")
+                raise ValueError("this is the first invocation, but completions precede it: the beginning of the history is missing")
             self._open[process] = slot = self._begin(process, function, argument_of(function, key, value) if own is ABSENT else own)
             columns.kinds.append(INVOKE)
             if own is not ABSENT:
@@ -313,7 +313,7 @@ class Recording:
         if time is not None and not TIMELESS <= time < LATEST:
             raise ValueError(f"the time of an operation is a number of nanoseconds since the beginning, and not {render(time)}")
         if not isinstance(function, str):
-            raise ValueError("an operation of the nemesis needs an :f, what it did")  # noqa: TRY004  # callers catch ValueError
+            raise ValueError("an operation of the nemesis needs an :f, the name of its action")  # noqa: TRY004  # callers catch ValueError
         if detail is None:
             said = {"value": value, "error": error, "type": None if kind == "info" else kind}
             details: Mapping[str, Value] = {name: one for name, one in said.items() if one is not None}
@@ -381,7 +381,7 @@ class Recording:
         if index == last or (not self._gaps and self._first_index <= index < last):
             after = "" if index == last else f", after {last}"
             advice = "leave indices out if this is the order in which things happened"
-            raise ValueError(f"index {index} stands here a second time{after}: {advice}")
+            raise ValueError(f"index {index} appears a second time{after}: {advice}")
         if index < last:
             raise ValueError(f"index {index} comes after {last}: the history is out of order, so put it into the order of its indices")
         if not self._gaps:

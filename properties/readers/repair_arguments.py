@@ -76,7 +76,7 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
         return
     first = results[late[0]]
     if not given and len(late) > 1 and any(all(same(results[slot], done) for slot in late) for done in DONE):
-        what = f"no {word(function)} says what it was given, and each returned {render(first)}"
+        what = f"no {word(function)} has an argument, and each returned {render(first)}"
         raise ValueError(f"{what}: record the value when it is called")
     if function.lower() == "write" and all(arguments[slot] is None and _is_pair(results[slot]) for slot in late):
         what = f"{render(first)} of {a(function)} may be a value, or a key and its value, as the call names none"

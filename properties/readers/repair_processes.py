@@ -43,8 +43,8 @@ class Nameless:
         """
         fitting = [name for name, (called, given) in self._open.items() if called == function and _may_become(given, value)]
         if len(fitting) > 1:
-            many = f"{len(fitting)} open operations may end here"
-            raise ValueError(f"{many}, and without a process nobody knows which: each {function} needs one")
+            many = f"{len(fitting)} open operations match this completion"
+            raise ValueError(f"{many}, so each {function} needs a process")
         if not fitting:
             return None
         del self._open[fitting[0]]

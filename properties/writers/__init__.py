@@ -28,7 +28,7 @@ def _export_jsonl(history: History) -> Export:
 
 
 FORMATS: dict[str, tuple[Callable[[History], Export], str]] = {
-    "jsonl": (_export_jsonl, "our own JSON Lines, which hold everything"),
+    "jsonl": (_export_jsonl, "Killpoint's JSON Lines, which lose nothing"),
     "edn": (export_edn, "history.edn, for Jepsen, Knossos and Elle"),
     "elle": (export_json, "a JSON array of operations, for elle-cli"),
     "porcupine": (export_porcupine, "what Porcupine's tests read: a log of read, write, cas, or lines of get, put, append"),

@@ -62,13 +62,13 @@ def unseen(history: History) -> list[str]:
     """
     notes = []
     if observations := sum(isinstance(event, Observe) for event in history):
-        notes.append(f"what hosts said of themselves was left out ({observations} times): only our own format has a place for it")
+        notes.append(f"host observations were left out ({observations}): only the jsonl format can hold them")
     events = [event for event in history if not isinstance(event, Observe)]
     if any(event.index != place for place, event in enumerate(events)):
-        notes.append("events are numbered anew, from 0")
+        notes.append("events are renumbered from 0")
     invocations = [event.operation for event in events if isinstance(event, Invoke)]
     if any(number != place for place, number in enumerate(invocations)):
-        notes.append("operations are numbered anew, from 0")
+        notes.append("operations are renumbered from 0")
     ends = [event for event in events if isinstance(event, Invoke | Complete)]
     if any(event.time < 0 for event in events):
         raise ExportError(f"event {ends[0].index} is before the beginning of time, at {ends[0].time} s")

@@ -211,7 +211,7 @@ def edn_text(value: Value) -> str:
         return "{" + ", ".join(f"{edn_text(key)} {edn_text(one)}" for key, one in value.items()) + "}"
     if isinstance(value, msgspec.Struct):
         return edn_text(tuple(getattr(value, name) for name in value.__struct_fields__))
-    raise ExportError(f"{render(value)} ({type(value).__name__}) is no value of a history, so it cannot be written")
+    raise ExportError(f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written")
 
 
 def _escape(match: re.Match[str]) -> str:

@@ -55,13 +55,13 @@ def export_porcupine(history: History) -> Export:
     if any(event.time for event in history):
         notes.append("times were left out")
     if unanswered:
-        notes.append(f"reads of which nobody knows the answer were left out, as they say nothing ({len(unanswered)})")
+        notes.append(f"reads without a result were left out, because they reveal nothing ({len(unanswered)})")
     if failed:
         notes.append(f"operations that failed were left out: they did not happen, which the format cannot say ({len(failed)})")
     if any(one.function == "cas" and one.outcome is Outcome.FAIL and one.id not in failed for one in history.operations):
-        notes.append("of a cas that failed Porcupine takes it that the comparison did (here: --option failed-cas-observes=true)")
+        notes.append("Porcupine assumes that a failed cas failed its comparison (in Killpoint: --option failed-cas-observes=true)")
     if any(isinstance(event, Incident) for event in history):
-        notes.append("of what befell hosts only the names were written" if line is _log_line else "what befell hosts was left out")
+        notes.append("only the names of incidents were written" if line is _log_line else "incidents were left out")
     return Export([*_lines(history, unanswered | failed, line)], tuple(notes))
 
 
@@ -111,8 +111,8 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
 
 def _natural(operation: Operation, value: Value) -> str:
     if type(value) is not int or not 0 <= value <= GREATEST:
-        keys = " (of a history of several keys it takes one log per key)" if isinstance(value, tuple) else ""
-        raise _export_error(operation, f"{render(value)} is none of the natural numbers of 63 bits that its registers hold{keys}")
+        keys = " (write one log per key)" if isinstance(value, tuple) else ""
+        raise _export_error(operation, f"{render(value)} is not a natural number of at most 63 bits{keys}")
     return str(value)
 
 
@@ -123,13 +123,13 @@ def _store_line(operation: Operation, process: int, kind: str) -> str:
     elif isinstance(argument, tuple) and len(argument) == 2:
         key, value = argument[0], _text(operation, argument[1])
     else:
-        raise _export_error(operation, "the argument is no pair of key and value")
+        raise _export_error(operation, "the argument is not a pair of key and value")
     return f"{{:process {process}, :type :{kind}, :f :{operation.function}, :key {_text(operation, key)}, :value {value}}}"
 
 
 def _text(operation: Operation, value: Value) -> str:
     if not isinstance(value, str) or UNWRITABLE.search(value):
-        raise _export_error(operation, f"{render(value)} is none of the plain texts that its stores hold")
+        raise _export_error(operation, f"{render(value)} is not a string without quotes, backslashes or control characters")
     return f'"{value}"'
 
 

@@ -175,12 +175,12 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
         (("check", "x", "--timeout", "soon"), "soon is not a positive number of seconds"),
         (("check", "x", "--timeout", "0"), "0 is not a positive number of seconds"),
         ((*REGISTERS, "eventual"), "there is no consistency 'eventual': choose one of linearizable, sequential, "),
-        ((*REGISTERS, "k-atomic"), "how many versions? k-atomic=2, say, and not 'k-atomic'"),
-        ((*REGISTERS, "k-atomic=0"), "how many versions? k-atomic=2, say, and not 'k-atomic=0'"),
-        ((*REGISTERS, "staleness=soon"), "how many seconds? staleness=0.5, say, and not 'staleness=soon'"),
+        ((*REGISTERS, "k-atomic"), "k-atomic needs a number of versions, such as k-atomic=2, not 'k-atomic'"),
+        ((*REGISTERS, "k-atomic=0"), "k-atomic needs a number of versions, such as k-atomic=2, not 'k-atomic=0'"),
+        ((*REGISTERS, "staleness=soon"), "staleness needs a number of seconds, such as staleness=0.5, not 'staleness=soon'"),
         ((*REGISTERS, "safe=1"), "safe takes no number"),
         ((*LISTS, "causal", "--isolation", "serializable"), "give one of the two"),
-        ((*LISTS, "regular"), "for all else there are levels of isolation: regular is neither"),
+        ((*LISTS, "regular"), "or an isolation level: regular is neither"),
     ],
 )
 def test_usage_that_makes_no_sense_is_refused(killpoint: Killpoint, arguments: tuple[str, ...], expected: str) -> None:

@@ -236,7 +236,7 @@ def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
     code, out, _err = in_a_process_of_its_own("check", "h.edn", "--model", f"own.py:{name}", "--timeout", "0.3")
     assert code == 2
     assert out == (
-        f"own.py:{name} is undecided: not decided within 0.3 s, before the deadline, and what it was doing then could not be interrupted.\n"
+        f"own.py:{name} is undecided: not decided within 0.3 s, before the deadline, and the specification had to be killed.\n"
     )
 
 
@@ -247,7 +247,7 @@ def test_a_child_that_exits_early_gives_no_verdict(death: str, how: str) -> None
     Path("own.py").write_text("import os\n" + OWN.replace("return {}[call.function]", death))
     code, out, err = in_a_process_of_its_own("check", "h.edn", "--model", "own.py:Fails")
     assert (code, out) == (3, "")
-    assert err == f"killpoint: the process that asked the specification {how}, without an answer\n"
+    assert err == f"killpoint: the process that ran the specification {how}, without an answer\n"
 
 
 def test_in_another_thread_the_deadline_is_polled() -> None:

@@ -165,4 +165,4 @@ def test_steps_after_a_long_read_are_reported(folder: Path) -> None:
         "        told(1_000_000, 20_971_520); told(20_971_520, 20_971_520); told(20_971_520, 20_971_520)"
     )
     piped = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True, cwd=folder, timeout=60, text=True)
-    assert piped.stderr == "20 MB are read; now operations are put together from them\n"
+    assert piped.stderr == "20 MB read; building the operations\n"

@@ -52,7 +52,7 @@ def test_a_mismatched_model_gets_suggestions(killpoint: Killpoint) -> None:
     ("function", "words"),
     [
         ("shout", "no model knows shout, but one of your own may: --model file.py:Name (see docs/checking.md)"),
-        ("transfer", "no model knows all of enqueue, transfer, but several may be asked, with commas between"),
+        ("transfer", "no model knows all of enqueue, transfer, but you can give several, separated by commas"),
     ],
 )
 def test_where_no_model_fits_none_is_offered(killpoint: Killpoint, function: str, words: str, model: tuple[str, ...]) -> None:

@@ -36,9 +36,9 @@ def ours(kind: str, index: int, **fields: object) -> bytes:
         # -- order ---------------------------------------------------------------------------
         (ENDED + edn(index=3), 3, "index 2 is missing: the history is incomplete; if operations were left out on purpose, say so"),
         (ENDED + edn(index=9), 3, "indices 2 to 8 are missing"),
-        (ENDED + edn(index=0), 3, "index 0 stands here a second time, after 1"),
+        (ENDED + edn(index=0), 3, "index 0 appears a second time, after 1"),
         (edn(index=7) + edn(index=5), 2, "index 5 comes after 7: the history is out of order"),
-        (ENDED + edn(index=1), 3, "index 1 stands here a second time"),
+        (ENDED + edn(index=1), 3, "index 1 appears a second time"),
         (ENDED + edn(index=":x"), 3, "the :index of an operation is a whole number, and not 'x'"),
         (ENDED + edn(process=0, type=":ok"), 3, "process 0 ends a read (ok) that was never invoked, or ended before"),
         (GOOD + edn(process=0), 2, "process 0 invokes read while its write is still open: a process has one operation at a time"),
@@ -86,7 +86,7 @@ def ours(kind: str, index: int, **fields: object) -> bytes:
         (OURS + ours("invoke", 2**70), 2, "index of an event is less than"),
         (OURS + ours("invoke", 0, argument="[" * 100_000), 2, "nested"),
         (OURS + ours("invoke", 0, argument="9" * 10**6), 2, "out of range"),
-        (OURS + ours("invoke", 0, argument='{"$ratio":"1/0"}'), 2, "a ratio has no 0 below"),
+        (OURS + ours("invoke", 0, argument='{"$ratio":"1/0"}'), 2, "a ratio's denominator cannot be 0"),
     ],
 )
 def test_bad_input_gives_one_sentence_with_the_line(data: bytes, line: int | None, words: str) -> None:

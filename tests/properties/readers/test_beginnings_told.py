@@ -9,7 +9,7 @@ from killpoint.checking import check
 from killpoint.properties import Status
 
 RECORDED_WRONG = {
-    "a timeout as a failure": ("register", "(write(1) of process 0 ended `fail`, so it surely did not happen; what timed out ends `info`)"),
+    "a timeout as a failure": ("register", "(write(1) of process 0 ended `fail`, so it surely did not happen; record a timeout as `info`)"),
     "a value before it was written": ("register", "(write(2) of process 0 began only later)"),
     "the same of one key": ("kv", "(put(('x', 2)) of process 0 began only later)"),
     "an element before it was added": ("grow-set", "(add(2) of process 0 began only later)"),
@@ -24,7 +24,7 @@ def test_a_missing_initial_value_gets_a_hint(tmp_path: Path, value: str) -> None
     path.write_text(edn([(0, "read", read, first), (1, "write", written, written), (0, "read", read, written)]))
     verdict = check(path, "register")
     assert verdict.evidence is not None
-    assert "with the option initial=0 it is right" in verdict.evidence.lines[-1]
+    assert "with the option initial=0 the history is valid" in verdict.evidence.lines[-1]
     assert check(path, "register", options={"initial": "0"}).status is Status.VALID
     # There is no hint if the history would still be invalid.
     path.write_text(edn([(0, "read", read, first), (1, "write", written, written), (0, "read", read, first)]))
@@ -38,8 +38,8 @@ def test_the_search_for_a_hint_is_bounded(tmp_path: Path, monkeypatch: pytest.Mo
     path = tmp_path / "history.edn"
     path.write_text(edn([(1, "read", "nil", "0"), *((0, "write", value, value) for value in "1212"), (1, "read", "nil", "2")]))
     assert "initial=0" in str(check(path, "register"))
-    monkeypatch.setattr("killpoint.checking.hints.LOOKING", 1)
-    monkeypatch.setattr("killpoint.checking.hints.EACH", 0)
+    monkeypatch.setattr("killpoint.checking.hints.BASE_STEPS", 1)
+    monkeypatch.setattr("killpoint.checking.hints.STEPS_PER_OPERATION", 0)
     verdict = check(path, "register")
     assert (verdict.status, "initial=0" in str(verdict)) == (Status.INVALID, False)
 
@@ -49,7 +49,7 @@ def test_multi_register_initial_values_are_given_or_inferred(tmp_path: Path) -> 
     path.write_text(edn([(0, "txn", "[[:w :x 1]]", "[[:w :x 1]]"), (1, "txn", "[[:r :y nil]]", "[[:r :y 7]]")]))
     verdict = check(path, "multi-register")
     assert verdict.status is Status.VALID
-    assert "nobody wrote 7 to 'y', so that is taken to have been there at the beginning" in verdict.reason
+    assert "nobody wrote 7 to 'y', so it is assumed to be the initial value" in verdict.reason
     assert "'y' holds None, not 7" in str(check(path, "multi-register", options={"initial": "nil"}))
     assert "But" not in check(path, "multi-register", options={"initial": "7"}).reason
     # Keyed transactions labelled read or write, as in Jepsen's YugaByte test.
@@ -66,7 +66,7 @@ def test_the_initial_value_hint_survives_a_later_write_of_that_value(tmp_path: P
     path.write_text(text.replace(":ok :f :write :value 0", f":{end} :f :write :value 0"))
     verdict = check(path, "cas-register")
     assert verdict.evidence is not None
-    assert "with the option initial=0 it is right" in verdict.evidence.lines[-1]
+    assert "with the option initial=0 the history is valid" in verdict.evidence.lines[-1]
 
 
 def test_rw_register_uses_the_initial_option(tmp_path: Path) -> None:

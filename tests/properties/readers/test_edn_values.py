@@ -89,7 +89,7 @@ def test_a_vector_at_the_top_and_a_sequence_of_forms_are_the_same() -> None:
         ("[1\n {:a 1 :b 2 :a 3}]", 2, "the key 'a' twice"),
         ('#killpoint/bytes "0"', 1, "hexadecimal"),
         ("#killpoint/bytes 7", 1, "hexadecimal"),
-        ("[^]", 1, "a tag stands before"),
+        ("[^]", 1, "a tag has no value before"),
         ("[" * 100_000, 1, "nested"),
         ("9" * 10**6, 1, "digits"),
         ('"' + "x" * 10**7, 1, "longer than"),

@@ -212,9 +212,9 @@ def test_a_workload_rejects_functions_that_it_cannot_ignore(
 def test_the_verdict_mentions_unchecked_data(tmp_path: Path) -> None:
     path = tmp_path / "h"
     path.write_text(FORMS["json lines"](calls(("invoke", "inc", None), ("ok", "inc", 1), ("invoke", "inc", None), ("ok", "inc", 1))))
-    assert "only reads are looked at, and not what inc returned" in check(path, "counter").reason
+    assert "only reads are checked, not the results of inc" in check(path, "counter").reason
     path.write_text(FORMS["json lines"](calls(("invoke", "generate", None), ("ok", "generate", 1), ("invoke", "ping", None))))
-    assert "it does not look at ping" in check(path, "unique-ids").reason
+    assert "it does not check ping" in check(path, "unique-ids").reason
 
 
 def test_the_initial_value_may_be_a_pair(tmp_path: Path) -> None:

@@ -33,10 +33,10 @@ def test_transactions_are_paired_by_their_micro_operations() -> None:
 @pytest.mark.parametrize(
     ("text", "line", "said"),
     [
-        ('{"type":"ok","value":[["r","x",[1]]]}\n{"type":"invoke","process":1,"value":[["r","x",null]]}', 2, "what ended before it"),
+        ('{"type":"ok","value":[["r","x",[1]]]}\n{"type":"invoke","process":1,"value":[["r","x",null]]}', 2, "completions precede it"),
         ('{"type":"ok","pid":1,"value":[["r","x",[1]]]}', None, "in the field pid?"),
         ('{"type":"ok","f":"write","value":1}', 1, "needs a :process"),
-        ('{"type":"invoke","f":"read"}\n{"type":"invoke","f":"read"}\n{"type":"ok","f":"read","value":1}', 3, "each read needs one"),
+        ('{"type":"invoke","f":"read"}\n{"type":"invoke","f":"read"}\n{"type":"ok","f":"read","value":1}', 3, "each read needs a process"),
         ('{"type":"invoke","f":"read"}\n{"type":"ok","f":"write","value":1}', 2, "needs a :process"),
         ('{"type":"invoke","f":"acquire"}', 1, "needs a :process"),
         ('{"type":"ok","process":1,"f":"write","value":1}', 1, "never invoked"),

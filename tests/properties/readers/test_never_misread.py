@@ -92,7 +92,7 @@ def test_a_result_is_not_mistaken_for_an_argument() -> None:
     rows = events((0, "invoke", "add", None), (0, "ok", "add", {"val": 1, "sts": 5}), (1, "invoke", "add", None), (1, "info", "add", None))
     assert [one.argument for one in history_of(FORMS["json"](rows)).operations] == [None, None]
     rows = events(*((0, kind, "write", done) for _ in range(2) for kind, done in (("invoke", None), ("ok", True))))
-    with pytest.raises(ReadError, match="no write says what it was given, and each returned True"):
+    with pytest.raises(ReadError, match="no write has an argument, and each returned True"):
         history_of(FORMS["json"](rows))
     rows = events((0, "invoke", "write", None), (0, "ok", "write", ["k", 1]))
     with pytest.raises(ReadError, match="may be a value, or a key and its value"):
@@ -184,7 +184,7 @@ def test_an_unknown_field_is_found_anywhere_in_the_file(form: str, name: str, va
     once = events(*((0, kind, function, None) for function in ("acquire", "release") for kind in ("invoke", "ok")))
     last = events((1, "invoke", "acquire", None), (1, "ok", "acquire", None))
     text = ALL[form]([*once * rows, last[0], last[1] | {name: value}])
-    with pytest.raises(ReadError, match=rf"nobody knows what the field {name} means: .* --ignore {name}$"):
+    with pytest.raises(ReadError, match=rf"unknown field {name}: .* --ignore {name}$"):
         history_of(text)
     path = tmp_path / "history"
     path.write_text(text)
@@ -199,7 +199,7 @@ def test_edn_rejects_only_significant_unknown_fields(tmp_path: Path) -> None:
     assert status(tmp_path, two.replace('"b"', '"a"'), "mutex") is Status.INVALID
     assert status(tmp_path, two.replace(":mutex", ":key"), "mutex") is Status.VALID
     for flag in (":refused true", ":granted? false"):
-        with pytest.raises(ReadError, match="says of what ended ok that it was refused"):
+        with pytest.raises(ReadError, match="suggests that an ok operation was refused"):
             history_of(lock % (0, ":invoke", "") + lock % (0, ":ok", flag))
     assert len(history_of(lock % (0, ":invoke", "") + lock % (0, ":fail", ":refused true :final? true")).operations) == 1
 
@@ -233,7 +233,7 @@ def test_cells_that_differ_stay_different() -> None:
     cells = ["7", "007", "1.1", "1.10", '"""7"""', "true", "", "x y", "[7 8]"]
     table = "process,type,f,value\n" + "".join(f"{number},invoke,write,{cell}\n" for number, cell in enumerate(cells))
     assert [one.argument for one in history_of(table).operations] == [7, "007", 1.1, "1.10", "7", True, None, "x y", (7, 8)]
-    with pytest.raises(ReadError, match="line 11: value is None, which may be a text or nothing: leave the cell empty"):
+    with pytest.raises(ReadError, match="line 11: value is None, which could be a string or a missing value: leave the cell empty"):
         history_of(f"{table}99,invoke,write,None\n")
     with pytest.raises(ReadError, match="line 11: this row has 5 cells, and the header 4 names"):
         history_of(f"{table}99,invoke,write,1,2\n")

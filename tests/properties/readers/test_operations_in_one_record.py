@@ -131,13 +131,13 @@ def test_common_record_layouts_are_read_correctly(model: str, rows: list[dict[st
     ("row", "words"),
     [
         ({"return": 5}, "returned before it was called"),
-        ({"call": "now"}, "call is a time, a number or a date"),
+        ({"call": "now"}, "call must be a number or an ISO 8601 date"),
         ({"call": 5, "start": 3}, "call and start may both be the time of the call"),
         ({"return": None, "end_ms": 50}, "end_ms is in another unit"),
         ({"f": None}, "needs an f"),
-        ({"expected": 2}, "write has no expected that anybody knows of"),
+        ({"expected": 2}, "write does not take a field expected"),
         ({"f": "read", "result": {"type": "value"}}, "the result of read is an object"),
-        ({"value": 1, "type": 200}, "ok, fail, info or left out, and not 200"),
+        ({"value": 1, "type": 200}, "ok, fail, info or absent, not 200"),
         ({"call": 12, "return": 14}, "while its write (line 1) is still open"),
     ],
 )
@@ -162,7 +162,7 @@ def test_errors_name_the_line(row: dict[str, object], words: str, tmp_path: Path
     ],
 )
 def test_significant_unknown_fields_are_rejected(rows: list[dict[str, object]], field: str, tmp_path: Path) -> None:
-    with pytest.raises(ReadError, match=rf"nobody knows what the field {field} means: .* --ignore {field}$"):
+    with pytest.raises(ReadError, match=rf"unknown field {field}: .* --ignore {field}$"):
         read(tmp_path, rows)
     assert len(read_history(tmp_path / "h.json", ignored=[field]).operations) == len({row.get("call") for row in rows})
 
@@ -173,19 +173,19 @@ def test_metadata_fields_are_ignored(tmp_path: Path) -> None:
 
 
 def test_a_history_without_return_times_is_rejected(tmp_path: Path) -> None:
-    with pytest.raises(ReadError, match="no operation has the time at which it returned"):
+    with pytest.raises(ReadError, match="no operation has a return time"):
         read(tmp_path, [{"op": "read", "value": 7, "start": 1, "latency": 5}])
 
 
 def test_two_fields_that_may_mean_the_same_are_an_error(tmp_path: Path) -> None:
-    with pytest.raises(ReadError, match="client and worker may both be the process"):
+    with pytest.raises(ReadError, match="client and worker could both mean process"):
         read(tmp_path, [{"client": 1, "worker": 2, "op": "write", "value": 1, "start": 1, "end": 2}])
 
 
 def test_an_acquire_that_returned_zero_gets_a_hint(tmp_path: Path) -> None:
     answers = [{"f": "acquire", "client": at, "result": result, "start": at, "end": at + 0.5} for at, result in ((1, 1), (2, 0))]
     read(tmp_path, answers)
-    assert check(tmp_path / "h.json", "mutex").evidence.lines[-1].startswith("(an acquire returned 0; if that says that it was refused")
+    assert check(tmp_path / "h.json", "mutex").evidence.lines[-1].startswith("(an acquire returned 0; if that means it was refused")
     read(tmp_path, [answers[0], answers[1] | {"type": "fail"}])
     assert check(tmp_path / "h.json", "mutex").status is Status.VALID
 
@@ -193,4 +193,4 @@ def test_an_acquire_that_returned_zero_gets_a_hint(tmp_path: Path) -> None:
 def test_the_verdict_mentions_that_all_outcomes_are_unknown(tmp_path: Path) -> None:
     read(tmp_path, [WRITE | {"error": "timeout"}, READ | {"result": 7, "error": "timeout"}])
     verdict = check(tmp_path / "h.json", "register")
-    assert (verdict.status, verdict.reason) == (Status.UNKNOWN, "no operation ended ok, so nothing was put to the test")
+    assert (verdict.status, verdict.reason) == (Status.UNKNOWN, "no operation ended ok, so nothing was tested")

@@ -32,7 +32,7 @@ def test_alternative_spellings_are_normalized(model: str, rows: list[tuple[str, 
 @pytest.mark.parametrize(
     ("last", "said"),
     [
-        ("[[:r :x 1] [:r :y 0]]", "with the option initial=0 it is right"),
+        ("[[:r :x 1] [:r :y 0]]", "with the option initial=0 the history is valid"),
         ("[[:r :x 0] [:r :y 0]]", "if all registers held 0 at the beginning"),
     ],
 )

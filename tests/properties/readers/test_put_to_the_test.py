@@ -53,14 +53,14 @@ def test_a_history_without_queries_is_unknown(
     asked = [["r", "k", None]] if ask == "txn" else ["k", None] if ask == "get" else None
     for end in ("fail", "info"):
         verdict = judged(tmp_path, model, change, (ask, asked, end, asked), form=form)
-        assert (verdict.status, verdict.reason) == (Status.UNKNOWN, f"{missing}, so nothing was put to the test")
+        assert (verdict.status, verdict.reason) == (Status.UNKNOWN, f"{missing}, so nothing was tested")
     assert judged(tmp_path, model, change, (ask, asked, "ok", answer), form=form).status is Status.VALID
 
 
 def test_a_vacuous_history_exits_with_code_2_and_the_reason(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     judged(tmp_path, "register", ("write", 5, "info", None), ("read", None, "fail", None))
     assert main(["check", str(tmp_path / "history"), "--model", "register"]) == 2
-    assert "no operation ended ok, so nothing was put to the test" in capsys.readouterr().out
+    assert "no operation ended ok, so nothing was tested" in capsys.readouterr().out
     assert main(["check", str(tmp_path / "history"), "--model", "register,unhandled-errors"]) == 2
 
 
@@ -140,9 +140,9 @@ def test_a_delete_that_returned_false_changed_nothing(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("model", "calls", "said"),
     [
-        ("register", [("write", 12, "ok", 12), ("read", None, "ok", "12")], "12 is a number and '12' a text"),
-        ("kv", [("put", ["k", "3"], "ok", None), ("get", "k", "ok", 3)], "3 is a number and '3' a text"),
-        ("fifo-queue", [("enqueue", True, "ok", None), ("dequeue", None, "ok", "true")], "True is a truth value and 'true' a text"),
+        ("register", [("write", 12, "ok", 12), ("read", None, "ok", "12")], "12 is a number and '12' a string"),
+        ("kv", [("put", ["k", "3"], "ok", None), ("get", "k", "ok", 3)], "3 is a number and '3' a string"),
+        ("fifo-queue", [("enqueue", True, "ok", None), ("dequeue", None, "ok", "true")], "True is a truth value and 'true' a string"),
         (
             "list-append",
             [("txn", [["append", "k", 4]], "ok", [["append", "k", 4]]), ("txn", [["r", "k", None]], "ok", [["r", "k", ["4"]]])],
@@ -165,7 +165,7 @@ def test_times_in_the_wrong_unit_do_not_hide_stale_reads(tmp_path: Path) -> None
     path.write_text("\n".join(json.dumps(row | {"time": time}) for row, time in zip(rows, times, strict=True)))
     verdict = check(path, "register", consistency="staleness=1")
     assert verdict.status is Status.UNKNOWN
-    assert "call the field time_ms" in verdict.reason
+    assert "name the field time_ms" in verdict.reason
     path.write_text(path.read_text().replace('"time"', '"time_ms"'))
     assert check(path, "register", consistency="staleness=1").status is Status.INVALID
     assert check(path, "register", consistency="staleness=9").status is Status.VALID

@@ -129,11 +129,11 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
     [
         (b"", None, "empty"),
         (b"  \n\n", None, "empty"),
-        (b"hello", 1, "no history: expected a text log of Jepsen's, EDN (maps with :process, :type, :f and :value), JSON likewise, or"),
-        (b"# Killpoint\n\nFind it.\n", 1, "no history: expected a text log of Jepsen's, EDN"),
-        (b"# Killpoint\n", 1, "(as EDN: '#' is no tag)"),
-        (b'{"name": "killpoint", "version": 1}', 1, "JSON, but no history: operations have the fields process"),
-        (b"[tool.ruff]\nline = 3\n", 1, "no history: expected "),
+        (b"hello", 1, "not a history: expected a Jepsen log, EDN or JSON (maps with :process, :type, :f and :value), or"),
+        (b"# Killpoint\n\nFind it.\n", 1, "not a history: expected a Jepsen log, EDN"),
+        (b"# Killpoint\n", 1, "(as EDN: '#' is not a valid tag)"),
+        (b'{"name": "killpoint", "version": 1}', 1, "JSON, but not a history: operations have the fields process"),
+        (b"[tool.ruff]\nline = 3\n", 1, "not a history: expected "),
         (b'{\n "format": "killpoint.schedule/1",\n', 1, "a schedule, not a history: `killpoint replay` runs it"),
         (b"\x7fELF\x00\x01", None, "binary"),
         (b"; nothing\n", None, "no operation"),
@@ -149,7 +149,7 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
         (b"{:type :ok, :f :write}", 1, ":process"),
         (b"{:process 0, :type :invoke}", 1, ":f"),
         (b"{:process 0, :f :read}", 1, ":type"),
-        (b"{:process 0, :type :invoke, :f :read, :time :now}", 1, "time is a time, a number or a date as ISO 8601 has it, and not 'now'"),
+        (b"{:process 0, :type :invoke, :f :read, :time :now}", 1, "time must be a number or an ISO 8601 date, not 'now'"),
         (b"[1 2 3]", 1, "a map with"),
         (LOG + b"INFO  jepsen.util - 0\t:invoke\t:read\t[\n", 11, "truncated"),
         (LOG + b"INFO  jepsen.util - 0\t:invoke\t:re\xffad\t1\n", 11, "UTF-8"),
@@ -159,9 +159,9 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
         (b'{"format":"killpoint-history","version":0}\n', 1, "no version 0"),
         (b'{"format":"killpoint-history","version":"x"}\n', 1, "header"),
         (b'{"format":"killpoint-history","version":1,"events":3}\n', None, "promises 3 events"),
-        (b'{"format":"killpoint-history","version":1}\n{"type":"party","index":0}\n', 2, "no event"),
+        (b'{"format":"killpoint-history","version":1}\n{"type":"party","index":0}\n', 2, "not a valid event"),
         (b'{"format":"killpoint-history","version":1}\n{"type":"invoke","ind', 2, "truncated"),
-        (b'{"format":"killpoint-history","version":1}\n[]\n', 2, "no event"),
+        (b'{"format":"killpoint-history","version":1}\n[]\n', 2, "not a valid event"),
         (b'{"format":"killpoint-history","version":1}\n{"type":"incident","index":0,"time":0,"name":1}\n', 2, "unknown field `name`"),
     ],
 )
@@ -196,7 +196,7 @@ def test_the_native_format_round_trips(tmp_path: Path) -> None:
 def test_a_value_that_cannot_be_written_leaves_the_old_file(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text("old")
-    with pytest.raises(HistoryError, match="no value of a history"):
+    with pytest.raises(HistoryError, match="not a supported history value"):
         write_history([Invoke(0, 0.0, "c1", 0, "write", object())], path)
     assert path.read_text() == "old"
 
@@ -330,7 +330,7 @@ def test_a_malformed_operation_is_reported_with_its_line(tmp_path: Path, form: s
     assert wrong.value.line == 5
     assert re.search(r"\(expected, new\), not 1, as in operation 1 of process 1, cas\(1\)", str(wrong.value))
     path.write_text(text.replace("cas", "raed"))
-    with pytest.raises(ReadError, match=r"raed is no operation of cas-register: did you mean read\?$") as slip:
+    with pytest.raises(ReadError, match=r"raed is not an operation of cas-register: did you mean read\?$") as slip:
         check(path, "cas-register")
     assert slip.value.line == 5
     own.write_text(
@@ -370,5 +370,5 @@ def test_transactions_are_checked_for_an_isolation_level(tmp_path: Path) -> None
         check(path, "rw-register")
     with pytest.raises(UnknownModelError, match="no level of isolation 'high': choose one of strict-serializable, "):
         check(path, "list-append", isolation="high")
-    with pytest.raises(UnknownModelError, match=r"is for transactions \(list-append and rw-register\), and kv is none of them"):
+    with pytest.raises(UnknownModelError, match=r"is for transactions \(list-append and rw-register\), not for kv"):
         check(path, "kv", isolation="serializable")

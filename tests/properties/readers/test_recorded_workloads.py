@@ -284,8 +284,8 @@ def test_parameters_of_a_workload(tmp_path: Path) -> None:
     assert check(path, "bank,stats", options={"negative": "true", "total": "7"}).status is Status.VALID
     for options, complaint in (
         ({"totals": "7"}, "there is no option 'totals': bank has total, negative"),
-        ({"total": "x"}, "bank cannot have the option total=x: it is a whole number"),
-        ({"negative": "yes"}, "bank cannot have the option negative=yes: it is true or false"),
+        ({"total": "x"}, "bank cannot have the option total=x: it must be a whole number"),
+        ({"negative": "yes"}, "bank cannot have the option negative=yes: it must be true or false"),
     ):
         with pytest.raises(UnknownModelError, match=complaint):
             check(path, "bank", options=options)
@@ -312,7 +312,7 @@ def test_parameters_of_specifications_are_checked(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, "read", "nil", "nil")]))
     assert check(path, "register", options={"initial": "nil"}).status is Status.VALID
-    with pytest.raises(UnknownModelError, match="it is a number, a text, true, false or nil"):
+    with pytest.raises(UnknownModelError, match="it must be a number, a string, true, false or nil"):
         check(path, "register", options={"initial": "[1]"})
     with pytest.raises(UnknownModelError, match=r"reentrant-mutex cannot have the option limit=0: .*the limit must be at least 1"):
         check(path, "reentrant-mutex", options={"limit": "0"})
@@ -365,7 +365,7 @@ def test_a_misspelled_function_is_rejected(slip: str, model: str, meant: str, tm
     path = tmp_path / "h.jsonl"
     rows = [{"process": 0, "type": kind, "f": function, "value": 1} for function in (meant, slip) for kind in ("invoke", "ok")]
     path.write_text("\n".join(map(json.dumps, rows)))
-    with pytest.raises(ReadError, match=rf"line 3: {slip} is no operation of .*: did you mean {meant}\?$"):
+    with pytest.raises(ReadError, match=rf"line 3: {slip} is not an operation of .*: did you mean {meant}\?$"):
         check(path, model)
     assert check(path, "stats").status is Status.VALID
 
@@ -437,4 +437,4 @@ def test_the_verdict_notes_that_increment_results_are_unchecked(tmp_path: Path, 
     path = tmp_path / "history.edn"
     rows = [(0, "inc", "nil", "1"), (1, "inc", "nil", "1"), (0, "read", "nil", "2")]
     path.write_text(edn([(process, function, value.format(given), value.format(answer)) for process, function, given, answer in rows]))
-    assert "not what inc returned" in check(path, model).reason
+    assert "not the results of inc" in check(path, model).reason

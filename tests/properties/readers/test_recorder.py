@@ -140,7 +140,7 @@ def test_common_python_objects_become_history_values(value: object, recorded: ob
 
 def test_an_unsupported_value_raises_at_once_and_leaves_the_history_valid() -> None:
     log = Recorder()
-    with pytest.raises(HistoryError, match="is no value of a history: record a text or a number"), log.call("a", "write", object):
+    with pytest.raises(HistoryError, match="is not a supported history value: record a string or number"), log.call("a", "write", object):
         pass
     with pytest.raises(HistoryError, match="is no value of a history"), log.call("a", "read") as attempt:
         attempt.result = object()

@@ -210,29 +210,29 @@ def test_uninformative_operations_are_dropped_for_porcupine() -> None:
 """
     exported = export(read(text), "porcupine")
     assert b"".join(exported.parts).count(b"\n") == 2
-    assert exported.notes == ("reads of which nobody knows the answer were left out, as they say nothing (1)",)
+    assert exported.notes == ("reads without a result were left out, because they reveal nothing (1)",)
     failed = b"0 :invoke :cas [1 2]\n0 :fail :cas [1 2]\n"
-    assert "(here: --option failed-cas-observes=true)" in export(read(failed), "porcupine").notes[0]
+    assert "(in Killpoint: --option failed-cas-observes=true)" in export(read(failed), "porcupine").notes[0]
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
         ("{:process 0 :type :invoke :f :enqueue :value 1}", "(read, write, cas) and stores (get, put, append), and this has enqueue"),
-        ("{:process 0 :type :invoke :f :write :value -1}", "cannot hold operation 0, 0 write(-1) -> unknown: -1 is none of the natural"),
-        ("{:process 0 :type :invoke :f :write :value [1 2]}", "(1, 2) is none of the natural numbers of 63 bits that its registers hold"),
-        ("{:process 0 :type :invoke :f :write :value 9223372036854775808}", "9223372036854775808 is none of the natural numbers"),
+        ("{:process 0 :type :invoke :f :write :value -1}", "cannot hold operation 0, 0 write(-1) -> unknown: -1 is not a natural"),
+        ("{:process 0 :type :invoke :f :write :value [1 2]}", "(1, 2) is not a natural number of at most 63 bits"),
+        ("{:process 0 :type :invoke :f :write :value 9223372036854775808}", "9223372036854775808 is not a natural number"),
         ("{:process 0 :type :invoke :f :read :value nil}", "nothing would be left for Porcupine: every operation failed, or is a read"),
         ("{:process 0 :type :invoke :f :get :value 1}\n{:process 1 :type :invoke :f :write :value 1}", "and this has write as well as get"),
         ("{:process 0 :type :invoke :f :append :value 1}\n{:process 1 :type :invoke :f :delete :value 1}", "and this has delete"),
         (f'{{:process 0 :type :invoke :f :put :key "x" :value "{"y" * 5000}"}}', "its line would have 5058 bytes, and Porcupine reads"),
         (
             '{:process 0 :type :invoke :f :get :key "x" :value nil}\n{:process 0 :type :ok :f :get :key "x" :value 0}',
-            "0 is none of the plain texts",
+            "0 is not a string without quotes",
         ),
         ("{:process 0 :type :invoke :f :cas :value 1}", "the argument of a cas is a pair"),
-        ('{:process 0 :type :invoke :f :put :key "x" :value 3}', "3 is none of the plain texts"),
-        ('{:process 0 :type :invoke :f :put :key "x" :value "a\\"b"}', "is none of the plain texts"),
+        ('{:process 0 :type :invoke :f :put :key "x" :value 3}', "3 is not a string without quotes"),
+        ('{:process 0 :type :invoke :f :put :key "x" :value "a\\"b"}', "is not a string without quotes"),
     ],
 )
 def test_values_that_porcupine_cannot_hold_are_rejected(text: str, words: str, tmp_path: Path) -> None:
@@ -247,7 +247,7 @@ def test_dropped_data_is_listed_in_the_notes(tmp_path: Path) -> None:
     history = History(EVENTS)
     notes = write_as(history, tmp_path / "out.edn", "edn")
     assert notes[0] == "what hosts said of themselves was left out (1 times): only our own format has a place for it"
-    assert "events are numbered anew, from 0" in notes
+    assert "events are renumbered from 0" in notes
     assert "processes are numbers there: c1 is 0" in notes
     back = read_history(tmp_path / "out.edn")
     assert [event for event in back if isinstance(event, Incident)] == [
@@ -316,5 +316,5 @@ def test_every_format_has_a_description() -> None:
     with pytest.raises(ExportError, match="cannot be written"):
         write_as(read(EDN), Path(__file__) / "below a file", "edn")
     for form in ("jsonl", "edn", "elle"):
-        with pytest.raises(ExportError, match="no value of a history"):
+        with pytest.raises(ExportError, match="not a supported history value"):
             export(History([Invoke(0, 0.0, "0", 0, "write", object())]), form)
