@@ -142,7 +142,7 @@ def test_an_unsupported_value_raises_at_once_and_leaves_the_history_valid() -> N
     log = Recorder()
     with pytest.raises(HistoryError, match="is not a supported history value: record a string or number"), log.call("a", "write", object):
         pass
-    with pytest.raises(HistoryError, match="is no value of a history"), log.call("a", "read") as attempt:
+    with pytest.raises(HistoryError, match="is not a supported history value"), log.call("a", "read") as attempt:
         attempt.result = object()
     with log.call("a", "read"):
         pass

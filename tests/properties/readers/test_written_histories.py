@@ -183,7 +183,7 @@ def test_registers_are_written_as_porcupine_reads_them() -> None:
         failed = [one for one in told if one[2] is Outcome.FAIL and (one[0] == "write" or (one[0] == "cas" and one[4]))]
         left_out += len(failed) + len(unanswered)
         assert any("operations that failed were left out" in note for note in exported.notes) is bool(failed)
-        assert any("reads of which nobody knows the answer were left out" in note for note in exported.notes) is bool(unanswered)
+        assert any("reads without a result were left out" in note for note in exported.notes) is bool(unanswered)
         assert the_same_but_for_times(read(data)) == [one for one in told if one not in failed + unanswered]
     assert left_out > 100
 
@@ -246,7 +246,7 @@ def test_values_that_porcupine_cannot_hold_are_rejected(text: str, words: str, t
 def test_dropped_data_is_listed_in_the_notes(tmp_path: Path) -> None:
     history = History(EVENTS)
     notes = write_as(history, tmp_path / "out.edn", "edn")
-    assert notes[0] == "what hosts said of themselves was left out (1 times): only our own format has a place for it"
+    assert notes[0] == "host observations were left out (1): only the jsonl format can hold them"
     assert "events are renumbered from 0" in notes
     assert "processes are numbers there: c1 is 0" in notes
     back = read_history(tmp_path / "out.edn")
