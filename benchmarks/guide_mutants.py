@@ -1,4 +1,4 @@
-"""Bugs planted in the examples of docs/guide.md, for `track_record.py`.
+"""Bugs planted in the examples of the manual, for `track_record.py`.
 
 The bundled systems declare roles, phases and many kill points.  A user's first program declares little, and the guide's examples stand for
 it.  Their code is taken from the guide, corrected where it is wrong on purpose, and edited: each mutant is a file of its own, which the
@@ -16,7 +16,8 @@ from killpoint.explore.catalog import find_scenario
 from killpoint.properties._support.atomic_write import write_whole
 from killpoint.sim.scenario import Scenario
 
-GUIDE = Path(__file__).resolve().parent.parent / "docs" / "guide.md"
+DOCS = Path(__file__).resolve().parent.parent / "docs"
+PAGES = ("tutorial/first-bug.md", "tutorial/existing-service.md", "how-to/write-checks.md")
 
 Edits: TypeAlias = Mapping[str, str]
 """Replacements by the old text, which must occur exactly once in the program."""
@@ -43,12 +44,13 @@ class Example(NamedTuple):
         Raises:
             ValueError: The guide has changed, and an edit no longer applies.
         """
-        blocks = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", GUIDE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE))
+        manual = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in PAGES)
+        blocks = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", manual, re.DOTALL | re.MULTILINE))
         text = "\n\n".join(blocks[name] for name in self.files)
         for edits in (self.corrections, self.mutants[mutant].edits if mutant else {}):
             for old, new in edits.items():
                 if text.count(old) != 1:
-                    raise ValueError(f"{old!r} is not in {self.files[-1]} of {GUIDE.name} exactly once: adapt the edit to the guide")
+                    raise ValueError(f"{old!r} is not in {self.files[-1]} exactly once: adapt the edit to the manual")
                 text = text.replace(old, new)
         return text
 

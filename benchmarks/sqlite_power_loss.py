@@ -31,7 +31,7 @@ from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.targeting import Armed
 from killpoint.sim.world import World
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "sqlite.md"
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "benchmarks" / "sqlite-power-loss.md"
 
 SAFE, WHOLE, RARELY, UNSAFE = "loses nothing", "may lose, never corrupt", "may rarely corrupt", "may lose and corrupt"
 DOCUMENTED = {
@@ -153,18 +153,16 @@ def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> s
     ]
     return "\n".join(
         [
-            "# SQLite on the simulated disk",
+            "# SQLite under power loss",
             "",
-            "`killpoint.sqlite.connect(path)` (extra `sqlite`) opens a database on the disk of the host whose program calls it, in",
-            "every journal and locking mode, and a real one elsewhere. It is real SQLite: simulated is what it stands on. That makes it",
-            "the disk model's self-test, too. In each mode a program commits transactions, the machine loses power at a random disk",
-            "operation, and a random half of the sectors and names that were not synced survives. In every other run a program was killed",
-            "before, and a second one went on. Made by",
+            "Real SQLite on the simulated disk also tests the disk model. In each mode a program commits transactions, and the machine",
+            "loses power at a random disk operation. A random half of the unsynced sectors and names survives. In every other run, the",
+            "program is first killed and restarted.",
             "",
             f"    python benchmarks/sqlite_power_loss.py --losses {options.losses} --transactions {options.transactions}",
             "",
-            f"Of {options.losses} power losses each: *lost*, after how many an acknowledged transaction was gone; *corrupt*, after how",
-            "many SQLite's own check found the file damaged; and how many transactions were lost in all.",
+            f"Of the {options.losses} power losses per mode, *lost* counts those that removed an acknowledged transaction.",
+            "*Corrupt* counts those after which SQLite's integrity check failed.",
             "",
             "| journal | synchronous | documented | lost | corrupt | transactions lost |",
             "| --- | --- | --- | --- | --- | --- |",

@@ -1,4 +1,4 @@
-"""Measure how fast exploration finds the planted bugs and how far it shrinks them, for docs/track-record.md.
+"""Measure how fast exploration finds the planted bugs and how far it shrinks them, for docs/benchmarks/track-record.md.
 
     python benchmarks/track_record.py [--scenario NAME]... [--seeds 10] [--shrink N] [--seconds 300] [--minutes M] [--page] [MUTANT ...]
 
@@ -45,7 +45,7 @@ from killpoint.sim.scenario import Scenario
 from killpoint.sim.session import run
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGE = ROOT / "docs" / "track-record.md"
+PAGE = ROOT / "docs" / "benchmarks" / "track-record.md"
 
 TUNED = {
     "civictrust": (
@@ -241,7 +241,7 @@ def row(scenario: str, mutant: str, hunts: Sequence[Hunt], minimal: int) -> str:
     """Return the table row of one mutant.  A hunt that found nothing counts with its full cost."""
     name = f"| {scenario} | `{mutant}` |"
     if not hunts:
-        return f"{name} not hunted yet | | | | | | {minimal} | |"
+        return f"{name} not searched yet | | | | | | {minimal} | |"
     found = [hunt for hunt in hunts if hunt.found]
     schedules, seconds = [hunt.schedules for hunt in hunts], [hunt.seconds for hunt in hunts]
     shrunk = [hunt.actions for hunt in found if hunt.shrunk]
@@ -267,7 +267,7 @@ def half(scenarios: Mutants, hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[
             seeds, successes = seeds + len(own), successes + sum(bool(hunt.found) for hunt in own)
     yield from (*HEAD, *rows, "")
     if medians:
-        yield f"Found in {successes:,} of {seeds:,} hunts; the median of the medians is {statistics.median(medians):.1f} s."
+        yield f"Found in {successes:,} of {seeds:,} searches; the median of the medians is {statistics.median(medians):.1f} s."
 
 
 def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
@@ -303,21 +303,20 @@ def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
         yield f"- `{name}`: {sum(hunt.schedules for hunt in own):,} schedules, {said}" if own else f"- `{name}`: not explored yet"
 
 
-def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits) -> str:
+def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str) -> str:
     """Return the Markdown page with the results."""
     others = sum(hunt.code != code() for hunt in hunts)
     planted = [hunt for hunt in hunts if hunt.mutant is not None]
     lines = [
         "# Track record",
         "",
-        "How fast `killpoint explore` finds planted bugs (`killpoint mutants` tells the story of each), with one configuration of the",
-        f"generator and at most {limits.seconds:g} seconds of CPU or {limits.examples:,} schedules per seed. Made, in pieces, by",
+        "This page shows how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
+        f"default generator, for at most {limits.seconds:g} CPU seconds or {limits.examples:,} schedules.",
         "",
-        "    python benchmarks/track_record.py --page",
+        f"    {command}",
         "",
-        "Schedules are the same on every machine, and so are actions unless the time limit ended shrinking. Seconds are of CPU on one core",
-        "([the machine](performance.md)), and a seed that found nothing counts with all that it spent. *Minimal* is the number of actions",
-        "of the trigger that its story names, and a shorter one may do.",
+        "Schedule counts are the same on every machine. Seconds are CPU time on one core of [this machine](performance.md), and include",
+        "searches that found nothing. *Minimal* is the number of actions in the shortest trigger that the mutant documents.",
         "",
         "## Not used for tuning",
         "",
@@ -337,7 +336,7 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits) -> str:
         "",
     ]
     if others:
-        lines += [f"{others:,} of {len(hunts):,} hunts were made with other versions of the code than the present one.", ""]
+        lines += [f"{others:,} of {len(hunts):,} searches were made with other versions of the code than the present one.", ""]
     return "\n".join(lines)
 
 
@@ -390,7 +389,8 @@ def main() -> int:
                 left.append(job)
         run_hunts(left, options.keep, allowed, options, end)
     hunts = all_of(options.keep)
-    text = page(scenarios, hunts, limits)
+    chosen = f"--seeds {options.seeds} --shrink {options.shrink} --seconds {options.seconds:g} --clean {options.clean}"
+    text = page(scenarios, hunts, limits, f"python benchmarks/track_record.py {chosen} --page")
     print(text)
     if options.page:
         write_whole(PAGE, [text.encode()])

@@ -176,7 +176,7 @@ class Scenario:
     the faults and the final operations.  `mutants`: planted bugs by name, each a subclass, as `module:ClassName` (see `planted`).
     `drills`: planned failures (`killpoint.Drill`), besides those that every scenario with roles has; or `module:NAME` of such a list.
     `nemesis`: what draws the schedules, if not the default mix; see `killpoint.nemeses`.
-    `persistence`: what a power loss can do to a disk, `"posix"` (the default) or `"ext4"`; see docs/file-system.md.
+    `persistence`: what a power loss can do to a disk, `"posix"` (the default) or `"ext4"`; see docs/reference/file-system.md.
     `minimal`: of a planted bug, how many actions its shortest known trigger has.
     """
 

@@ -1,4 +1,4 @@
-"""Runs as tables: `killpoint.sample`, and the tables of a single `Run`.  `docs/analysis.md` is the manual.
+"""Runs as tables: `killpoint.sample`, and the tables of a single `Run`.  `docs/how-to/analyze-runs.md` is the manual.
 
 =============  ==============================================================
 run_tables     operations, faults, verdicts and trace of one run

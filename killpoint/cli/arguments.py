@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-__all__ = ["BAD_INPUT", "FAILED", "INTERRUPTED", "UNKNOWN", "UNREAD", "VALID", "UsageError", "parse"]
+__all__ = ["BAD_INPUT", "FAILED", "INTERRUPTED", "UNKNOWN", "UNREAD", "VALID", "UsageError", "build_parser", "parse"]
 
 VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, UNREAD = 0, 1, 2, 3, 130, 141
 
@@ -37,12 +37,8 @@ class _Parser(argparse.ArgumentParser):
         self.exit(BAD_INPUT, f"{self.prog}: {message}; see {self.prog} --help\n")
 
 
-def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    """Parse the arguments.  The `command` attribute of the result names the module of this package that runs the command.
-
-    Raises:
-        SystemExit: The help or the version was shown (0), or the usage is wrong (3).
-    """
+def build_parser() -> argparse.ArgumentParser:
+    """Return the parser of all commands."""
     parser = _Parser(prog="killpoint", description="Break a simulated cluster until a property fails, and say why.", epilog=_CODES)
     parser.add_argument("--version", action=_Version, nargs=0, help="show the version and exit")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
@@ -73,6 +69,16 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
             choices=("error", "warn"),
             help="when a simulated host reaches the real world, raise an error (default) or allow it and warn",
         )
+    return parser
+
+
+def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
+    """Parse the arguments.  The `command` attribute of the result names the module of this package that runs the command.
+
+    Raises:
+        SystemExit: The help or the version was shown (0), or the usage is wrong (3).
+    """
+    parser = build_parser()
     options, left = parser.parse_known_args(arguments)
     if options.command == "drill":  # argparse does not collect drill names that follow an option
         options.drills += [word for word in left if not word.startswith("-")]
@@ -80,6 +86,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     if left:
         parser.error(f"unrecognized arguments: {' '.join(left)}")
     if options.command is None:
+        (commands,) = (action for action in parser._actions if isinstance(action, argparse._SubParsersAction))
         parser.error(f"a command is missing: {', '.join(commands.choices)}")
     return options
 

@@ -120,7 +120,7 @@ def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collecti
     if other := JSON_FIELD.match(head):
         fields = other[1].decode()
         what = f"this is JSON, but not a history: operations have the fields process, type, f and value, and this begins with {fields}"
-        raise ReadError(f"{what}; see docs/checking.md for the format, or record them with killpoint.Recorder", name, 1)
+        raise ReadError(f"{what}; see docs/reference/history-formats.md for the format, or record them with killpoint.Recorder", name, 1)
     if EMPTY.fullmatch(head):
         raise ReadError(NO_OPERATION, name)
     if not EDN_BEGINS.match(head):

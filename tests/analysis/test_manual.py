@@ -1,4 +1,4 @@
-"""The examples of docs/analysis.md run as one script."""
+"""The examples of docs/how-to/analyze-runs.md run as one script."""
 
 import os
 import re
@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "analysis.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "analyze-runs.md"
 
 
 def test_the_examples_run_in_an_empty_folder(tmp_path: Path) -> None:

@@ -133,8 +133,8 @@ def test_a_custom_specification_is_found_by_its_path(killpoint: Killpoint, name:
 
 
 def test_the_specification_in_the_documentation_works(killpoint: Killpoint) -> None:
-    page = (Path(__file__).parents[2] / "docs" / "checking.md").read_text(encoding="utf-8")
-    block = page.split("### Specifications of your own", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
+    page = (Path(__file__).parents[2] / "docs" / "how-to" / "check-a-history.md").read_text(encoding="utf-8")
+    block = page.split("## Use your own model", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
     Path("highest.py").write_text(block)
     text = HISTORY.replace(":write", ":offer").replace(":read", ":best")
     Path("h.edn").write_text(text)

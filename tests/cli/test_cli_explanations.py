@@ -11,7 +11,7 @@ from rich.console import Console
 
 from killpoint.cli.console import show
 
-PAGE = (Path(__file__).parents[2] / "docs" / "checking.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "consistency.md").read_text(encoding="utf-8")
 
 
 def block(language: str) -> str:

@@ -51,7 +51,7 @@ def test_a_mismatched_model_gets_suggestions(killpoint: Killpoint) -> None:
 @pytest.mark.parametrize(
     ("function", "words"),
     [
-        ("shout", "no model knows shout, but one of your own may: --model file.py:Name (see docs/checking.md)"),
+        ("shout", "no model knows shout, but one of your own may: --model file.py:Name (see docs/how-to/check-a-history.md)"),
         ("transfer", "no model knows all of enqueue, transfer, but you can give several, separated by commas"),
     ],
 )

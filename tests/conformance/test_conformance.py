@@ -1,4 +1,4 @@
-"""Each program gives the same result in a host as on the real kernel, or its difference is listed in docs/file-system.md."""
+"""Each program gives the same result in a host as on the real kernel, or its difference is listed in docs/reference/file-system.md."""
 
 import contextlib
 import re
@@ -14,7 +14,7 @@ import file_programs  # noqa: F401  # registers its programs
 import socket_and_clock_programs  # noqa: F401
 from both_kernels import DIFFERENT, SAME, Host, run_on_linux
 
-PAGE = Path(__file__).parents[2] / "docs" / "file-system.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "file-system.md"
 
 NOT_EVERYWHERE = {
     "access_time": "the real file system is mounted with noatime",

@@ -25,7 +25,9 @@ from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
 
-GUIDE = (ROOT / "docs" / "guide.md").read_text(encoding="utf-8")
+PAGES = ["tutorial/first-bug", "tutorial/existing-service", "reference/fault-injection", "how-to/write-checks"]
+PAGES += ["reference/history-formats", "reference/schedules"]
+GUIDE = "\n".join((ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8") for page in PAGES)
 
 
 def blocks(language: str) -> list[str]:
@@ -33,7 +35,7 @@ def blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.DOTALL | re.MULTILINE)
 
 
-EXAMPLE, BUG, FIX, SERVICE, OUTAGE, GROWS, FIFO, JOBS, PLANTED = blocks("python")
+EXAMPLE, BUG, FIX, PLANTED, SERVICE, OUTAGE, GROWS, FIFO, JOBS = blocks("python")
 HISTORY, SCHEDULE = sorted(blocks("json"), key=lambda block: "killpoint.schedule" in block)
 
 

@@ -38,7 +38,7 @@ def shell(tmp_path):
 
 
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
-    page = "docs/key-compromise.md"
+    page = "docs/tutorial/key-compromise.md"
     paste(page)
     command, *shown = blocks(page, "console")[0].splitlines()
     found = shell(command.removeprefix("$ "))
@@ -51,7 +51,7 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
 
 
 def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell):
-    page = "docs/file-system.md"
+    page = "docs/reference/file-system.md"
     paste(page)
     for session, code in zip(blocks(page, "console")[0].split("$ ")[1:], (1, 0), strict=True):
         command, *shown = session.splitlines()
@@ -61,7 +61,7 @@ def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell)
 
 
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
-    page = "docs/crash-reports.md"
+    page = "docs/how-to/read-a-crash-report.md"
     paste(page)
     command, *shown = blocks(page, "console")[0].splitlines()
     report = "\n".join(line for line in shown if line != "...")
@@ -77,8 +77,8 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
 
 
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
-    paste("docs/guide.md", *blocks("docs/guide.md", "python")[1:3])
-    paste("docs/pytest.md")
+    paste("docs/tutorial/first-bug.md", *blocks("docs/tutorial/first-bug.md", "python")[1:3])
+    paste("docs/how-to/pytest-and-ci.md")
     done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1 --ignore=test_kv_invariants.py")
     assert done.returncode == 0, done.stdout
     assert " 5 passed" in done.stdout
@@ -86,7 +86,7 @@ def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
 
 def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     paste("README.md")
-    paste("docs/nemeses.md")
-    found = shell(blocks("docs/nemeses.md", "console")[1])
+    paste("docs/reference/nemeses.md")
+    found = shell(blocks("docs/reference/nemeses.md", "console")[1])
     assert found.returncode == 1, found.stderr
     assert re.search(r"isolate-then-read \d", found.stdout)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import runpy
 import shlex
 import subprocess
 from itertools import takewhile
@@ -30,6 +31,15 @@ def example() -> str:
 
 def test_the_example_is_short() -> None:
     assert len(example().splitlines()) <= 40
+
+
+def test_the_example_is_the_file_in_the_examples_folder() -> None:
+    assert example() == (ROOT / "examples" / "test_register_invariants.py").read_text(encoding="utf-8")
+
+
+def test_the_generated_reference_pages_are_current() -> None:
+    pages = runpy.run_path(str(ROOT / "docs" / "generate.py"))["generate_pages"]()
+    assert [path.name for path, text in pages.items() if path.read_text(encoding="utf-8") != text] == [], "run docs/generate.py"
 
 
 class Paste:
@@ -73,7 +83,7 @@ def actions(output: str) -> list[str]:
 
 def missing(transcript: str, output: str) -> list[str]:
     """Return the lines of a transcript that the output lacks.  The line on shrinking has a time, which varies."""
-    return [line for line in transcript.splitlines() if not line.startswith(("$", "Shrunk")) and line not in output]
+    return [line for line in transcript.splitlines() if not line.startswith(("$", "...", "Shrunk")) and line not in output]
 
 
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
@@ -106,8 +116,8 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
 
 
 def test_the_first_command_prints_what_the_readme_shows(installed: Path, tmp_path: Path) -> None:
-    (transcript,) = [block for block in blocks("console", README) if block.startswith("RevocationHolds fails: ")]
-    found = Paste(tmp_path, installed).run(blocks("console", README)[0].splitlines()[-1], hash_seed=1)
+    (transcript,) = [block for block in blocks("console", README) if "RevocationHolds fails: " in block]
+    found = Paste(tmp_path, installed).run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)
     assert missing(transcript, found.stdout) == []
 
 

@@ -14,7 +14,8 @@ from killpoint.sim.scenario import Scenario
 Written = Callable[[str, str], type[Scenario]]
 """A function that writes source code to a file and loads its scenario."""
 
-GUIDE = (Path(__file__).parents[3] / "docs" / "guide.md").read_text(encoding="utf-8")
+DOCS = Path(__file__).parents[3] / "docs"
+GUIDE = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in ("tutorial/first-bug.md", "how-to/crash-sweep.md"))
 
 
 def _block(first: str) -> str:

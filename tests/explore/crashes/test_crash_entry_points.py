@@ -15,7 +15,7 @@ from killpoint.cli import main
 from killpoint.explore.catalog import find_scenario, module_of, refers_to
 from killpoint.testing.errors import UndecidedError
 
-PAGE = (Path(__file__).parents[3] / "docs" / "crashes.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[3] / "docs" / "how-to" / "crash-sweep.md").read_text(encoding="utf-8")
 UNFINISHED = "import trio\nasync def main():\n    open('f', 'w').close()\n    await trio.sleep(5)\ndef check(): pass\n"
 
 

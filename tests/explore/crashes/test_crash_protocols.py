@@ -1,4 +1,4 @@
-"""Each script of docs/protocols has the results that the table in docs/protocols.md gives."""
+"""Each script of docs/protocols has the results that the table in docs/how-to/update-files-safely.md gives."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from killpoint.explore.crashes.sweep import Survey
 from killpoint.explore.crashes.workload import workload
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGE = (DOCS / "protocols.md").read_text(encoding="utf-8")
+PAGE = (DOCS / "how-to" / "update-files-safely.md").read_text(encoding="utf-8")
 ROW = re.compile(r"^\| \[(\w+)\.py\]\(protocols/\1\.py\) \| [^|]+" + r"\| \**(passes|fails)\** " * 3 + r"\|$", re.MULTILINE)
 TABLE = {name: dict(zip((KILL, "posix", "ext4"), results, strict=True)) for name, *results in ROW.findall(PAGE)}
 

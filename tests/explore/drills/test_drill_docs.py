@@ -38,7 +38,7 @@ def test_the_register_is_drilled_as_the_guide_says(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     register = next(block for block in blocks("README.md", "python") if "class ReplicatedRegister" in block)
-    (drilled,) = (block for block in blocks("docs/guide.md", "py") if "ReplicatedRegister" in block)
+    (drilled,) = (block for block in blocks("docs/how-to/drills.md", "py") if "ReplicatedRegister" in block)
     for text in (register, drilled):
         name = text.partition("\n")[0].removeprefix("# ")
         (tmp_path / name).write_text(text, encoding="utf-8")
@@ -46,14 +46,14 @@ def test_the_register_is_drilled_as_the_guide_says(
         monkeypatch.delitem(sys.modules, Path(name).stem)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
-    told = next(block for block in blocks("docs/guide.md", "console") if "killpoint drill" in block)
+    told = next(block for block in blocks("docs/how-to/drills.md", "console") if "$ killpoint drill" in block)
     command = told.partition("\n")[0].removeprefix("$ killpoint ")
     assert main(command.split()) == 1
     assert rows(capsys.readouterr().out) == rows(told)
 
 
 def test_the_example_defines_a_drill() -> None:
-    example, _ = blocks("docs/drills.md", "py")
+    _, example, _ = blocks("docs/how-to/drills.md", "py")
     imports, _, made = example.partition("\n\n")
     names: dict[str, object] = {}
     exec(f"{imports}\nmade = {made}", names)  # our own documentation
@@ -61,12 +61,12 @@ def test_the_example_defines_a_drill() -> None:
 
 
 def test_the_program_of_a_drill_runs() -> None:
-    _, program = blocks("docs/drills.md", "py")
+    *_, program = blocks("docs/how-to/drills.md", "py")
     exec(program, {})
 
 
 def test_the_results_have_the_fields_that_the_page_lists() -> None:
-    page = (ROOT / "docs" / "drills.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "how-to" / "drills.md").read_text(encoding="utf-8")
     for name, result in RESULTS.items():
         (row,) = [line for line in page.splitlines() if line.startswith(f"| `{name}` |")]
         listed = re.findall(r"`(\w+)`", row.split("|")[3])
@@ -75,8 +75,8 @@ def test_the_results_have_the_fields_that_the_page_lists() -> None:
 
 
 def test_the_drill_of_a_partial_issuance_prints_what_the_page_shows(capsys: pytest.CaptureFixture[str]) -> None:
-    (command,) = (block for block in blocks("docs/civictrust.md", "console") if block.startswith("killpoint drill"))
-    (shown,) = blocks("docs/civictrust.md", "text")
+    (command,) = (block for block in blocks("docs/systems/civictrust.md", "console") if block.startswith("killpoint drill"))
+    (shown,) = blocks("docs/systems/civictrust.md", "text")
     assert main(command.split()[1:]) == 0
     output = capsys.readouterr().out
     # Times and names change with the simulator, and the page would not be wrong for that.
@@ -86,6 +86,6 @@ def test_the_drill_of_a_partial_issuance_prints_what_the_page_shows(capsys: pyte
 
 
 def test_commands_are_accepted() -> None:
-    (commands,) = blocks("docs/drills.md", "console")
+    commands, _ = blocks("docs/how-to/drills.md", "console")
     for line in commands.splitlines():
         assert parse(line.split()[1:]).command == "drill"

@@ -41,7 +41,7 @@ def history(process: object = "c1", outcome: object = Outcome.OK) -> History:
 
 
 def test_the_documented_history_is_well_formed() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "checking.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[3] / "docs" / "how-to" / "check-a-history.md").read_text(encoding="utf-8")
     example = page.split("### By hand", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
     found: dict[str, object] = {}
     exec(example, found)

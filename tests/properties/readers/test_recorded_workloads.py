@@ -338,8 +338,8 @@ def test_the_list_shows_functions_and_options() -> None:
 
 
 def test_the_documentation_has_every_workload_with_its_functions_and_parameters() -> None:
-    text = (ROOT / "docs" / "checking.md").read_text(encoding="utf-8")
-    section = text.partition("\n## Workloads\n")[2].partition("\n## ")[0]
+    text = (ROOT / "docs" / "reference" / "workloads.md").read_text(encoding="utf-8")
+    section = text.partition("\n## ")[0]
     rows = {cells[1].strip(" `"): cells for line in section.splitlines() if (cells := line.split("|")) and len(cells) == 7}
     assert {name for name in rows if name not in ("---", "--model")} == {*CHECKERS}
     for name, checker in CHECKERS.items():

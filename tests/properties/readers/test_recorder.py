@@ -19,7 +19,7 @@ from killpoint import Recorder
 from killpoint.checking import ReadError, check
 from killpoint.properties import HistoryError, KeyValue, Linearizable, Outcome, Status
 
-DOCS = (Path(__file__).parents[3] / "docs" / "checking.md").read_text(encoding="utf-8")
+DOCS = (Path(__file__).parents[3] / "docs" / "how-to" / "check-a-history.md").read_text(encoding="utf-8")
 DOCUMENTED = re.search(r"^```python\n(from concurrent\.futures .*?)^```$", DOCS, re.DOTALL | re.MULTILINE)
 
 

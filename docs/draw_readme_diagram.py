@@ -1,0 +1,42 @@
+"""Draw the README's picture: the space-time diagram of the failure in `examples/test_register_invariants.py`.
+
+    python docs/draw_readme_diagram.py
+
+It needs pytest and Chromium.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+PICTURE = ROOT / "docs" / "space-time-diagram.png"
+
+
+def main() -> int:
+    """Find the failure, replay it as a page, and take a screenshot."""
+    browser = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+    if browser is None:
+        sys.exit("Chromium is not on the PATH; install it and try again")
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        shutil.copy(ROOT / "examples" / "test_register_invariants.py", folder)
+        python = [sys.executable, "-m"]
+        subprocess.run([*python, "pytest", "-q", "--killpoint-seed=2"], cwd=folder, check=False)
+        (schedule,) = folder.glob(".killpoint/*.json")
+        subprocess.run([*python, "killpoint", "replay", str(schedule), "--html", "run.html"], cwd=folder, check=False)
+        flags = ["--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run", "--hide-scrollbars"]
+        flags += ["--window-size=1200,620", "--virtual-time-budget=3000", f"--user-data-dir={folder / 'profile'}"]
+        flags += ["--no-sandbox"] if os.geteuid() == 0 else []
+        subprocess.run([browser, *flags, f"--screenshot={folder / 'shot.png'}", (folder / "run.html").as_uri()], check=True)
+        shutil.copy(folder / "shot.png", PICTURE)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
