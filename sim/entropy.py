@@ -11,12 +11,9 @@ Cost: a draw in a new stretch seeds a Mersenne Twister (10 microseconds), any ot
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from .noise import keyed_integer
-
-if TYPE_CHECKING:
-    from .world import World
 
 __all__ = ["STRETCH", "Entropy"]
 
@@ -24,10 +21,15 @@ STRETCH = 0.02
 """Virtual seconds."""
 
 
+class _World(Protocol):
+    now: float
+    seed: int
+
+
 class Entropy(Random):
     """The generator of one machine, for all its incarnations: seeded by the stretch of time in which it is asked."""
 
-    def __init__(self, world: World, name: str) -> None:
+    def __init__(self, world: _World, name: str) -> None:
         self._world = world
         self._name = name
         self._stretch = -1

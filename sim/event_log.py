@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
@@ -26,21 +26,27 @@ from .trace import TraceEvent
 if TYPE_CHECKING:
     from .machine import Machine
 
-__all__ = ["Chronicle"]
+__all__ = ["Chronicle", "EventLog"]
 
 
-class Chronicle:
-    """The half of a world that writes down.  `now` is in virtual seconds; `running` is the host whose slice it is."""
+class _World(Protocol):
+    now: float
+    running: Machine | None
+    stopped: bool
+
+
+class EventLog:
+    """The history, trace and digest of one world, and the monitors that check the history."""
 
     __slots__ = (
-        *("__dict__", "__weakref__", "_told", "_watchers", "_watching", "digest", "failed", "history", "index", "monitors", "note", "now"),
-        *("running", "stopped", "trace", "verdict"),
+        *("__dict__", "_observers_by_names", "_watchers", "_watching", "digest", "failed", "history", "index", "monitors", "note"),
+        *("trace", "verdict", "world"),
     )
-    """What every event needs stands here, since that is quicker; the rest is in the dictionary."""
+    """Attributes that every event reads are slots, for speed."""
 
-    def __init__(self, *, trace: bool) -> None:
+    def __init__(self, world: _World, *, trace: bool) -> None:
+        self.world = world
         self._escapes: set[tuple[str, int, str, str]] = set()
-        self.now = 0.0
         self.index = 0
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
@@ -52,14 +58,12 @@ class Chronicle:
         """Of these properties, in their order; a monitor alone, as a notebook may add one, is known by its class."""
         self._watching: list[Monitor] = []
         self._watchers: dict[type[Event], list[tuple[int, Monitor]]] = {kind: [] for kind in EVENTS}
-        self._told: dict[tuple[str, ...], list[tuple[int, Monitor]]] = {}
+        self._observers_by_names: dict[tuple[str, ...], list[tuple[int, Monitor]]] = {}
         """Of those, by the names of what a host observes, who looks at any of them."""
         self.verdict: Verdict | None = None
         self.violated: Monitor | None = None
         self.digest = Digest()
         self.note = self.digest.note
-        self.running: Machine | None = None
-        self.stopped = False
         self.failed: Exception | None = None
         self.looks: Counter[int] = Counter()
         """By the place of a monitor, how often somebody who looks now and then has found it at work."""
@@ -79,46 +83,47 @@ class Chronicle:
         if not left:
             return
         # The time that properties take, and what they print, is not the program's in whose slice this happens.
-        running, self.running = self.running, None
+        world = self.world
+        running, world.running = world.running, None
         try:
             for place, monitor in left:
                 verdict = monitor.feed(event)
                 if verdict is not None:
                     prop = self._judged_by(place)
                     self.verdict, self.violated = checked(prop, monitor, verdict, event), monitor
-                    self.stopped = True
+                    world.stopped = True
                     return
         except PropertyError as error:
-            self.running = running
+            world.running = running
             self.fail(error)
         except Interrupted as stop:
             stop.heard = True
-            self.running = running
+            world.running = running
             self.monitors[place] = Undecided(self._judged_by(place), monitor, str(stop))
             self.record(event, [later for later in left if later[0] > place])
         except Exception as error:  # noqa: BLE001  # of a property, which is the scenario's
-            self.running = running
+            world.running = running
             wrapped = misjudged(self._judged_by(place), monitor, error, event)
             wrapped.__cause__ = error
             self.fail(wrapped)
         finally:
-            self.running = running
+            world.running = running
 
     def _sort_monitors(self) -> None:
         """Find out who looks at what."""
         self._watching = [*self.monitors]
         kinds = [kinds_of(monitor) for monitor in self._watching]
         self._watchers = {kind: [(place, self._watching[place]) for place, seen in enumerate(kinds) if kind in seen] for kind in EVENTS}
-        self._told = {}
+        self._observers_by_names = {}
 
     def _observers(self, event: Observe) -> list[tuple[int, Monitor]]:
         """Who looks at observations of these names."""
         names = tuple(event.values)
-        found = self._told.get(names)
+        found = self._observers_by_names.get(names)
         if found is None:
             looks_at = [(place, monitor, observations_of(monitor)) for place, monitor in self._watchers[Observe]]
             found = [(place, monitor) for place, monitor, wanted in looks_at if wanted is None or not wanted.isdisjoint(names)]
-            self._told[names] = found
+            self._observers_by_names[names] = found
         return found
 
     def _judged_by(self, place: int) -> Property | None:
@@ -130,8 +135,8 @@ class Chronicle:
 
         Within a slice the program that happens to run must neither see it nor be blamed for it: it is raised after the slice.
         """
-        self.stopped = True
-        if self.running is None:
+        self.world.stopped = True
+        if self.world.running is None:
             raise error
         self.failed = self.failed or error
 
@@ -143,7 +148,7 @@ class Chronicle:
     def traced(self, index: int, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> None:
         """Append to the full trace, which must be on."""
         assert self.trace is not None
-        self.trace.append(TraceEvent(index, self.now, kind, host, cause, detail))
+        self.trace.append(TraceEvent(index, self.world.now, kind, host, cause, detail))
 
     def amend(self, index: int, more: Mapping[str, Value]) -> None:
         """Add to what the full trace, which must be on, says of an event: a strike stands before what it did."""
@@ -155,41 +160,41 @@ class Chronicle:
                     self.trace[place] = msgspec.structs.replace(event, detail={**event.detail, **more})
                 return
 
-    def _emit(self, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> int:
+    def emit(self, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> int:
         """Record an incident."""
         index = self.next_index()
         # Texts of a crash hold paths and addresses, which differ where runs do not.
         shown = {key: value for key, value in detail.items() if key not in ("message", "traceback", "where")}
-        self.note((7, self.now, kind, host, canonical(shown)))
+        self.note((7, self.world.now, kind, host, canonical(shown)))
         if self.trace is not None:
             self.traced(index, kind, host, cause, detail)
-        self.record(Incident(index, self.now, kind, host, detail))
+        self.record(Incident(index, self.world.now, kind, host, detail))
         return index
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
         """Record that something happened to a host or to the whole run; returns its index."""
-        return self._emit(kind, host, cause, detail)
+        return self.emit(kind, host, cause, detail)
 
     def escaped(self, machine: Machine, what: str, where: str) -> None:
         """A program reached the real world, by this audit event and from this line; told of once per incarnation and place."""
         place = machine.name, machine.incarnation, what, where
         if place not in self._escapes:
             self._escapes.add(place)
-            self._emit("escape", machine.name, None, {"what": what, "where": where})
+            self.emit("escape", machine.name, None, {"what": what, "where": where})
 
     def observed(self, machine: Machine, values: Mapping[str, Value]) -> None:
         """A host told something of itself."""
         code = encode_observed(values, machine.name)
         index = self.next_index()
-        self.note((8, self.now, machine.index, code))
+        self.note((8, self.world.now, machine.index, code))
         if self.trace is not None:
             self.traced(index, "observe", machine.name, None, values)
-        self.record(Observe(index, self.now, machine.name, machine.incarnation, values))
+        self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
 
     def disk_operation(self, machine: Machine, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
         """A disk operation takes effect, or fails with an error of that name."""
         self.index = index = self.index + 1
-        self.note((6, self.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
+        self.note((6, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
         if self.trace is not None:
             detail: dict[str, Value] = {"operation": operation, "path": path, "size": size, "boundary": machine.disk_operations}
             if failed:
@@ -206,14 +211,25 @@ class Chronicle:
     def passed_killpoint(self, machine: Machine, name: str) -> None:
         """A host stands at a kill point."""
         index = self.next_index()
-        self.note((9, self.now, machine.index, name))
+        self.note((9, self.world.now, machine.index, name))
         if self.trace is not None:
             self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.crossings[name]})
 
     def log(self, level: str, text: str) -> None:
         """The running host printed or logged a line."""
-        if self.running is not None and self.running.alive:
+        running = self.world.running
+        if running is not None and running.alive:
             index = self.next_index()
-            self.logs.append(LogLine(index, self.now, self.running.name, level, text))
+            self.logs.append(LogLine(index, self.world.now, running.name, level, text))
             if self.trace is not None:
-                self.traced(index, "log", self.running.name, None, {"level": level, "message": text})
+                self.traced(index, "log", running.name, None, {"level": level, "message": text})
+
+
+class Chronicle(EventLog):
+    """An event log that stands alone: it keeps `now`, `running` and `stopped` itself."""
+
+    def __init__(self, *, trace: bool) -> None:
+        self.now = 0.0
+        self.running: Machine | None = None
+        self.stopped = False
+        super().__init__(self, trace=trace)

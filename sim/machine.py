@@ -265,7 +265,7 @@ class SimHost:
         machine.sends += 1
         if machine.armed:
             machine.addressee = to
-            machine.world.cross(machine, "send")
+            machine.world.targeting.cross(machine, "send")
             if machine.handle is not self:
                 return
         machine.world.network.send(machine, to, body, form, request)
@@ -336,7 +336,7 @@ class SimHost:
         """Tell the world something of this host; see the Host protocol."""
         machine = self._machine
         if machine.handle is self:
-            machine.world.observed(machine, values)
+            machine.world.event_log.observed(machine, values)
             machine.observed.update(values)
 
     def sometimes(self, name: str, condition: object = True) -> None:
@@ -344,7 +344,7 @@ class SimHost:
         if not isinstance(name, str):
             raise TypeError(f"sometimes() takes the name of the condition first, not {name!r}")
         if self._machine.handle is self:
-            conditions = self.world.conditions
+            conditions = self.world.event_log.conditions
             conditions[name] = bool(condition) or conditions.get(name, False)
 
     async def killpoint(self, name: str) -> None:
@@ -352,9 +352,9 @@ class SimHost:
         machine = self._machine
         if machine.handle is self:
             machine.count(name)
-            machine.world.passed_killpoint(machine, name)
+            machine.world.event_log.passed_killpoint(machine, name)
             if machine.armed:
-                machine.world.cross(machine, name)
+                machine.world.targeting.cross(machine, name)
                 if machine.paused:
                     await cancel_shielded_checkpoint()  # stops here, and goes on when the machine does
         if machine.handle is not self:
@@ -421,7 +421,7 @@ class SimDisk:
             crossings = machine.crossings
             crossings[event] = crossings.get(event, 0) + 1
             if machine.armed:
-                machine.world.cross(machine, "disk", event)
+                machine.world.targeting.cross(machine, "disk", event)
 
     def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
         """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""
@@ -440,7 +440,7 @@ class SimDisk:
                 failed = ENOSPC
         if failed is not None or fits != wanted or reports is not None:
             name = errorcode[failed or reports or ENOSPC]
-        machine.world.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)
+        machine.world.event_log.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)
         if failed is not None:
             if operation == "fsync" and file is not None:
                 image.fail_write_back(file)

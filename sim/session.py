@@ -285,17 +285,18 @@ class Session:
         if arguments:
             argument = tuple([arguments[name] for name in spec.arguments]) if len(arguments) > 1 else next(iter(arguments.values()))
         self._operations += 1
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         invoke = desk.open = Invoke(index, world.now, desk.process, self._operations, spec.name, argument)
         try:
             code = encode_recorded(argument, "operation %s is called with", "draw a tuple (of a strategy: .map(tuple))", spec.name)
         except TypeError as error:
             raise ScenarioError(f"{self._header.scenario}: {error}") from None
         world.note((10, world.now, desk.process, spec.name, code))
-        if world.trace is not None:
+        if log.trace is not None:
             detail = {"process": desk.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
-            world.traced(index, "invoke", machine.name, None, detail)
-        world.record(invoke)
+            log.traced(index, "invoke", machine.name, None, detail)
+        log.record(invoke)
         task, desk.task = desk.task, None
         assert machine.engine is not None
         machine.engine.reschedule(task, Given((spec, action, invoke)))
@@ -322,8 +323,8 @@ class Session:
         with world.drive:
             result = strike(fault, number, world)
         world.strike_index, world.strike_action, world.striking = outer
-        if world.trace is not None:
-            world.amend(index, outcome(result))
+        if world.event_log.trace is not None:
+            world.event_log.amend(index, outcome(result))
         if result.effect == "struck":
             world.injected[number] = fault, result.hosts
         phase = phases[result.hosts[0]] if result.hosts else ""
@@ -371,16 +372,17 @@ class Session:
 
     def _complete(self, desk: _Desk, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
         world = self.world
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         desk.open = None
         world.note((12, world.now, invoke.operation, _ENDED[ended], code))
-        if world.trace is not None:
+        if log.trace is not None:
             detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
-            world.traced(index, "complete", desk.machine.name, invoke.index, detail)
+            log.traced(index, "complete", desk.machine.name, invoke.index, detail)
         if ended is INFO:
             desk.processes += 1
             desk.process = f"{desk.machine.name}.{desk.processes}"
-        world.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
+        log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
 
     def _died(self, machine: Machine) -> None:
         """A machine died; if it is a client's, nobody will learn how its operation ended."""

@@ -9,7 +9,7 @@ from ..properties.history import Value
 from .fault import ANY
 from .noise import keyed_integer
 
-__all__ = ["UNSYNCED", "Aim", "Armed", "Target"]
+__all__ = ["UNSYNCED", "Aim", "Armed", "Target", "Targeting"]
 
 UNSYNCED = "disk:unsynced"
 """As the event of a boundary: any boundary that a host crosses while its disk holds something that is not durable yet.
@@ -66,17 +66,22 @@ class Armed:
 _Machine = TypeVar("_Machine", bound=Target)
 
 
-class Aim(Generic[_Machine]):
-    """The part of a world that knows who is meant.  `crossing` is the machine at whose boundary a fault is striking, if any."""
+class _World(Protocol[_Machine]):
+    machines: dict[str, _Machine]
+    seed: int
 
-    def __init__(self) -> None:
-        self.machines: dict[str, _Machine] = {}
+    def fail(self, error: Exception) -> None: ...
+
+
+class Targeting(Generic[_Machine]):
+    """Resolves the targets of faults, and injects armed faults at their injection points.
+
+    `crossing` is the machine at whose injection point a fault is being injected, or None.
+    """
+
+    def __init__(self, world: _World[_Machine]) -> None:
+        self.world = world
         self.crossing: _Machine | None = None
-        self.seed = 0
-
-    def fail(self, error: Exception) -> None:
-        """A fault failed to strike."""
-        raise NotImplementedError
 
     def resolve(self, target: str) -> _Machine | None:
         """The live machine that a target means: by name, or the holder of a role such as `leader`; None if there is none.
@@ -84,12 +89,12 @@ class Aim(Generic[_Machine]):
         A role's holder is the live host that last observed that role: the one whose boundary crossing made the fault strike, if it
         is one of them, else the one with the highest term, then by name.  `any` is the host at whose boundary the fault strikes.
         """
-        machine = self.machines.get(target)
+        machine = self.world.machines.get(target)
         if machine is None and self.crossing is not None and target in (ANY, self.crossing.observed.get("role")):
             machine = self.crossing
         if machine is not None:
             return machine if machine.alive else None
-        holders = [m for m in self.machines.values() if m.alive and m.observed.get("role") == target]
+        holders = [m for m in self.world.machines.values() if m.alive and m.observed.get("role") == target]
         return min(holders, key=lambda m: (-_term(m), m.name), default=None)
 
     def resolve_several(self, target: str, key: int) -> list[_Machine]:
@@ -97,13 +102,13 @@ class Aim(Generic[_Machine]):
 
         Which ones of a count is a function of the run's seed and of the key.
         """
-        system = [machine for machine in self.machines.values() if machine.role == "system"]
+        system = [machine for machine in self.world.machines.values() if machine.role == "system"]
         counts = {"minority": (len(system) - 1) // 2, "majority": len(system) // 2 + 1, "all": len(system)}
-        count = counts.get(target, int(target) if target.isdecimal() and target not in self.machines else None)
-        if count is None or target in self.machines:
+        count = counts.get(target, int(target) if target.isdecimal() and target not in self.world.machines else None)
+        if count is None or target in self.world.machines:
             machine = self.resolve(target)
             return [machine] if machine is not None else []
-        chosen = sorted(system, key=lambda machine: keyed_integer(self.seed, "several", key, machine.name))[:count]
+        chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
 
     def cross(self, machine: _Machine, *events: str) -> None:
@@ -119,19 +124,32 @@ class Aim(Generic[_Machine]):
                         ready = armed
         if ready is not None:
             # One strike per crossing: others that are due wait for the next, so that several make a series and not a heap.
-            for other in self.machines.values():
+            for other in self.world.machines.values():
                 other.disarm(ready)
             outer, self.crossing = self.crossing, machine
             try:
                 ready.strike()
             except Exception as error:  # noqa: BLE001  # of a fault, which is the scenario's
-                self.fail(error)
+                self.world.fail(error)
             finally:
                 self.crossing = outer
 
     def has_unsynced(self, machine: _Machine) -> bool:
         """Return True if a power loss could lose something.  It is False for real processes.  Cost: a look at all that is pending."""
         return bool(getattr(machine.disk, "pending", False))
+
+
+class Aim(Targeting[_Machine]):
+    """Base class for a world that inherits the methods of `Targeting` instead of holding one."""
+
+    def __init__(self) -> None:
+        Targeting.__init__(self, self)
+        self.machines: dict[str, _Machine] = {}
+        self.seed = 0
+
+    def fail(self, error: Exception) -> None:
+        """Report that a fault raised `error`."""
+        raise NotImplementedError
 
 
 def _term(machine: Target) -> int:

@@ -23,6 +23,8 @@ What happens is written down by `Chronicle`; who is meant, and what strikes at w
 
 from __future__ import annotations
 
+import weakref
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -30,20 +32,23 @@ from heapq import heapify, heappop, heappush
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from ..properties.history import Value
+from ..properties.history import Event, Value
+from ..properties.verdict import Monitor, Property, Verdict
 from .clock import UPTIME
 from .cpu import stand_still
-from .digest import BLOCK
-from .event_log import Chronicle
+from .digest import BLOCK, Digest
+from .event_log import EventLog
 from .fault_ends import FaultEnds
+from .forwarding import Forward
 from .fs.models import POSIX
 from .injection import end as end_fault
 from .interpose.host_signals import HostInterrupt
 from .machine import Delivery, Machine
-from .membership import REMOVED, SPARE, Membership
+from .membership import REMOVED, SPARE, Roster
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
 from .payload import encode
+from .record import LogLine
 from .runtime.activation import Drive
 from .runtime.finalizers import Estate
 from .runtime.task_order import arrange
@@ -51,9 +56,12 @@ from .runtime.teardown import bury, collect, open_worlds
 from .runtime.trio_driver import Engine, LivelockError, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
+from .targeting import Targeting
+from .trace import TraceEvent
 
 if TYPE_CHECKING:
     from .fault import Fault
+    from .scenario import Scenario
 
 __all__ = ["World"]
 
@@ -70,7 +78,7 @@ _WITHIN = "a world cannot be stepped from within one of its own hosts"
 Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
 
 
-class World(Chronicle, Membership[Machine]):
+class World:
     """A simulated world.
 
     `programs` are the system's hosts; `clients` and `outsiders` are hosts that faults spare unless aimed at.  `noise` decides
@@ -78,6 +86,44 @@ class World(Chronicle, Membership[Machine]):
     at most, machines have been on; with 0 all their clocks begin with the world, and are the same.
     `persistence` is the model of the disks (`fs/models.py`).
     """
+
+    __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped")
+    """Attributes that every event reads are slots, for speed."""
+
+    index = Forward[int]("event_log")
+    history = Forward[list[Event]]("event_log")
+    trace = Forward[list[TraceEvent] | None]("event_log")
+    digest = Forward[Digest]("event_log")
+    logs = Forward[list[LogLine]]("event_log")
+    conditions = Forward[dict[str, bool]]("event_log")
+    properties = Forward[list[Property]]("event_log")
+    monitors = Forward[list[Monitor]]("event_log")
+    verdict = Forward[Verdict | None]("event_log")
+    violated = Forward[Monitor | None]("event_log")
+    failed = Forward[Exception | None]("event_log")
+    looks = Forward[Counter[int]]("event_log")
+    next_index = Forward[Callable[[], int]]("event_log")
+    last_checksum = Forward[Callable[[], int]]("event_log")
+    record = Forward[Callable[..., None]]("event_log")
+    traced = Forward[Callable[..., None]]("event_log")
+    amend = Forward[Callable[..., None]]("event_log")
+    escaped = Forward[Callable[..., None]]("event_log")
+    observed = Forward[Callable[..., None]]("event_log")
+    disk_operation = Forward[Callable[..., None]]("event_log")
+    passed_killpoint = Forward[Callable[..., None]]("event_log")
+    log = Forward[Callable[..., None]]("event_log")
+
+    crossing = Forward[Machine | None]("targeting")
+    cross = Forward[Callable[..., None]]("targeting")
+    has_unsynced = Forward[Callable[[Machine], bool]]("targeting")
+
+    members = Forward[tuple[str, ...]]("membership")
+    spare = Forward[Callable[..., Machine | None]]("membership")
+    add = Forward[Callable[..., None]]("membership")
+    remove = Forward[Callable[..., None]]("membership")
+    install = Forward[Callable[[Machine, str], None]]("membership")
+    compromise = Forward[Callable[[str], tuple[str, ...]]]("membership")
+    notice = Forward[Callable[[str], None]]("membership")
 
     def __init__(
         self,
@@ -94,16 +140,25 @@ class World(Chronicle, Membership[Machine]):
         persistence: str = POSIX,
         trace: bool = False,
     ) -> None:
-        Chronicle.__init__(self, trace=trace)
-        Membership.__init__(self)
-        self.seed = seed
+        self.now: float = 0.0
+        """The virtual time in seconds."""
+        self.running: Machine | None = None
+        """The machine whose slice is running."""
+        self.stopped: bool = False
+        self.machines: dict[str, Machine] = {}
+        self.scenario: Scenario | None = None
+        self.event_log: EventLog = EventLog(self, trace=trace)
+        self.note = self.event_log.note
+        self.targeting: Targeting[Machine] = Targeting(self)
+        self.membership: Roster[Machine] = Roster(self)
+        self.seed: int = seed
         self.settings = dict(settings or {})
         self.noise = noise if noise is not None else NoiseSource(seed, Noise())
         self.tolerates = tolerates
         self.uptime = uptime
         self.persistence: str = persistence
         self.network: Network = Network(self)
-        self.system = tuple(programs)
+        self.system: tuple[str, ...] = tuple(programs)
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
         """What will happen, as a heap."""
@@ -137,6 +192,22 @@ class World(Chronicle, Membership[Machine]):
         for machine in self.machines.values():
             if machine.role != SPARE:
                 self.start(machine)
+
+    def resolve(self, target: str) -> Machine | None:
+        """Return the live machine that a host name or a role refers to, or None.  See `Targeting.resolve`."""
+        return self.targeting.resolve(target)
+
+    def resolve_several(self, target: str, key: int) -> list[Machine]:
+        """Return the live machines that a target such as `majority` refers to.  See `Targeting.resolve_several`."""
+        return self.targeting.resolve_several(target, key)
+
+    def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
+        """Record an incident of one host, or of the whole run if `host` is None.  Return its index."""
+        return self.event_log.emit(kind, host, cause, detail)
+
+    def fail(self, error: Exception) -> None:
+        """End the run because a fault or a property raised `error`.  See `EventLog.fail`."""
+        self.event_log.fail(error)
 
     # -- stepping ---------------------------------------------------------------------------------
 
@@ -181,7 +252,7 @@ class World(Chronicle, Membership[Machine]):
         """
         if self.running is not None:
             raise RuntimeError(_WITHIN)
-        heap, entries = self.heap, self.digest.entries
+        heap, entries = self.heap, self.event_log.digest.entries
         while heap and not self.stopped:
             time = heap[0][0]
             if time >= until and (time > until or not last):
@@ -203,17 +274,17 @@ class World(Chronicle, Membership[Machine]):
         entry = heappop(heap)
         self.now = entry[0]
         entry[4](entry[5])
-        if len(self.digest.entries) >= BLOCK:
+        if len(self.event_log.digest.entries) >= BLOCK:
             self._digest()
         return True
 
     def _digest(self) -> None:
         """Digest what has been noted; now and then collect garbage, and see whether this will ever end."""
-        self.digest.flush()
-        if len(self.digest.blocks) % COLLECT_EVERY == 0:
+        self.event_log.digest.flush()
+        if len(self.event_log.digest.blocks) % COLLECT_EVERY == 0:
             self.collections += 1
             collect(self)
-        if max(self.index, len(self.digest.blocks) * BLOCK) > MAX_EVENTS:
+        if max(self.event_log.index, len(self.event_log.digest.blocks) * BLOCK) > MAX_EVENTS:
             self._give_up()
 
     def _give_up(self) -> None:
@@ -256,7 +327,7 @@ class World(Chronicle, Membership[Machine]):
         """Send a host a message from outside the world, which arrives at once."""
         machine = self.machines[host]
         self._ends += 1
-        message = Delivery("world", host, body, 0, 0, self.index, self.now)
+        message = Delivery("world", host, body, 0, 0, self.event_log.index, self.now)
         self.note((13, self.now, machine.index, encode(body, "world", host)))
         self.schedule_delivery(self.now, -1, self._ends, message, machine)
 
@@ -327,8 +398,8 @@ class World(Chronicle, Membership[Machine]):
         if watchdog.alarmed and self.drive.check():
             engine.halted = engine.poisoned = True
             deadline = None
-        if self.failed is not None:
-            raise self.failed
+        if self.event_log.failed is not None:
+            raise self.event_log.failed
         if deadline is None:
             if engine.poisoned:
                 return
@@ -393,7 +464,7 @@ class World(Chronicle, Membership[Machine]):
     def start(self, machine: Machine) -> None:
         """Begin the first program of a machine."""
         machine.boot()
-        self._emit("start", machine.name, None, {"incarnation": machine.incarnation})
+        self.event_log.emit("start", machine.name, None, {"incarnation": machine.incarnation})
         self.wake(machine, self.now)
 
     def kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str:
@@ -408,7 +479,7 @@ class World(Chronicle, Membership[Machine]):
             survived, pending = machine.disk.power_loss(self.choose_keep(machine, keep))
             kept = f"kept {survived} of {pending} units not yet synced"
         kind = "kill" if keep is None else "power-loss"
-        self._emit(kind, machine.name, cause, {"mode": "process" if keep is None else "power", "kept": kept})
+        self.event_log.emit(kind, machine.name, cause, {"mode": "process" if keep is None else "power", "kept": kept})
         if keep is not None:
             machine.powered, machine.stack = False, None
         self._stop(machine)
@@ -436,7 +507,7 @@ class World(Chronicle, Membership[Machine]):
         """Begin the program of a dead host again, with what its disk kept."""
         if not machine.alive and machine.role not in (SPARE, REMOVED):
             machine.boot()
-            self._emit("restart", machine.name, cause, {"incarnation": machine.incarnation})
+            self.event_log.emit("restart", machine.name, cause, {"incarnation": machine.incarnation})
             self.wake(machine, self.now)
 
     def pause(self, machine: Machine, cause: int | None = None) -> None:
@@ -444,13 +515,13 @@ class World(Chronicle, Membership[Machine]):
         machine.paused = True
         if self.running is machine and machine.engine is not None:
             machine.engine.suspend(self.trap)
-        self._emit("pause", machine.name, cause, {})
+        self.event_log.emit("pause", machine.name, cause, {})
 
     def resume(self, machine: Machine, cause: int | None = None) -> None:
         """Let a paused host go on: it sees the time that passed and the messages that waited."""
         if machine.paused:
             machine.paused = False
-            self._emit("resume", machine.name, cause, {})
+            self.event_log.emit("resume", machine.name, cause, {})
             with self.drive:
                 while machine.held and not machine.paused:
                     self.network.arrive((machine.held.popleft(), machine), held=True)
@@ -461,7 +532,7 @@ class World(Chronicle, Membership[Machine]):
         if machine.stack is not None:
             machine.stack.process_ended()
         if error is None:
-            self._emit("exit", machine.name, None, {})
+            self.event_log.emit("exit", machine.name, None, {})
         else:
             error = self.drive.culprit(error)
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, HostInterrupt):
@@ -473,7 +544,7 @@ class World(Chronicle, Membership[Machine]):
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
         """Node code failed in a way that nobody declared: the run has an invalid verdict."""
-        self._emit("crash", machine.name, None, {"error": error, "message": message, "where": where, "traceback": tuple(lines)})
+        self.incident("crash", machine.name, error=error, message=message, where=where, traceback=tuple(lines))
 
     def bury(self) -> None:
         """Free every dead program, and the living ones: the run is over and nothing of it will be stepped again."""
@@ -493,6 +564,7 @@ class World(Chronicle, Membership[Machine]):
         for machine in self.machines.values():
             machine.dissolve()
         self.network.dissolve()
+        self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
         self.on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)
         self.drive = nullcontext()  # type: ignore[assignment]  # nothing will ever happen in it

@@ -14,16 +14,10 @@ and changes of the configuration in `membership.py`.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from functools import partial
-from random import Random
-from typing import TYPE_CHECKING, ClassVar
-
-from ..budget import strike_hosts
-from ..disk import parse_keep
 from ..fault import Fault, FaultError, FaultOutcome
-from ..mix import Cast, FaultMix, downtime_of, duration_of, target_of
+from ..mix import Cast, FaultMix
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
+from .crash import Kill, PowerLoss, kills, outages, power_losses
 from .disk import (
     BitRot,
     DiskFull,
@@ -44,6 +38,7 @@ from .disk import (
     truncated_files,
 )
 from .installed import INSTALLED, installed_mix
+from .keys import CompromiseKey, key_compromise
 from .membership import AddHost, RemoveHost, RollingRestart, additions, reconfigurations, removals, rolling_restarts
 from .packet import (
     Corrupt,
@@ -65,6 +60,7 @@ from .packet import (
     throttles,
 )
 from .partition import Flap, Partition, Swizzle, flaps, partitions, shapes, swizzles
+from .pause import Pause, pauses
 from .process import (
     DiskLoss,
     DiskSwap,
@@ -79,10 +75,6 @@ from .process import (
 )
 from .scripted import Heal, NoticeTheft, Restart, Resume, Split
 
-if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
-
 __all__ = ["Cast", "CompromiseKey", "Delay", "Duplicate", "Fault", "FaultMix", "FaultOutcome", "Hold", "Kill", "Loss", "Partition"]
 __all__ += ["Pause", "PowerLoss", "Reorder", "Throttle", "delays", "duplicates", "holds", "key_compromise", "kills", "losses"]
 __all__ += ["Corrupt", "MisdirectedWrite", "TruncatedFile", "corruptions", "misdirected_writes", "outages", "truncated_files"]
@@ -94,150 +86,6 @@ __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_short
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
 __all__ += ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
-
-
-class _Stop(Fault, frozen=True):
-    """What killing and losing power have in common; `duration` is how long the host stays down."""
-
-    tags: ClassVar[Collection[str]] = ("crash",)
-    for_real: ClassVar[bool] = True
-    target: str
-
-    def _keep(self) -> str | None:
-        raise NotImplementedError
-
-    def strike(self, world: World) -> FaultOutcome:
-        """Stop the host, or several; restart them after `duration`."""
-
-        def stop(machine: Machine) -> str:
-            kept = world.kill(machine, keep=self._keep(), cause=world.strike_index)
-            world.end_later(self.duration, partial(world.restart, machine))
-            return kept
-
-        return strike_hosts(world, world.resolve_several(self.target, world.strike_action), stop)
-
-
-class Kill(_Stop, frozen=True):
-    """The process dies where it stands (SIGKILL, an out-of-memory kill); the kernel survives, so the disk loses nothing.
-
-    No clean-up code runs.  Messages to it are lost until it is restarted, after `duration` seconds.  Every safety property and
-    durability may be asserted; progress while no more hosts are down than the system tolerates.
-    """
-
-    def _keep(self) -> str | None:
-        return None
-
-
-class PowerLoss(_Stop, frozen=True):
-    """The machine loses power: the process dies, and of what was written but not synced the disk keeps only what `keep` says.
-
-    `keep` is `none`, `all`, `prefix:N`, `subset:N` (a pseudo-random half) or `units:N,N,...`, in units of 512-byte sectors and
-    directory operations.  With `zeros` names and lengths survive, and appended data reads as zeros; with `zeros:N` only its last N units
-    do.  Everything that was acknowledged after an fsync must still be there.
-    """
-
-    keep: str = "none"
-
-    def _keep(self) -> str | None:
-        return self.keep
-
-    def __post_init__(self) -> None:
-        parse_keep(self.keep)
-
-
-class Pause(Fault, frozen=True):
-    """The process is stopped and later continued (SIGSTOP, a long garbage collection, a suspended virtual machine).
-
-    Messages wait for it; its clock goes on, so it may believe for a while to be what it no longer is.  All safety properties
-    may be asserted.
-    """
-
-    tags: ClassVar[Collection[str]] = ("halt", "delay")
-    for_real: ClassVar[bool] = True
-    target: str
-
-    def strike(self, world: World) -> FaultOutcome:
-        """Pause for `duration` seconds."""
-
-        def pause(machine: Machine) -> None:
-            world.pause(machine, world.strike_index)
-            world.end_later(self.duration, partial(_resume, world, machine, machine.incarnation))
-
-        machines = world.resolve_several(self.target, world.strike_action)
-        return strike_hosts(world, [machine for machine in machines if not machine.paused], pause)
-
-
-def _resume(world: World, machine: Machine, incarnation: int) -> None:
-    if machine.incarnation == incarnation and machine.alive:
-        world.resume(machine)
-
-
-class CompromiseKey(Fault, frozen=True):
-    """Somebody else has a copy of a private key, and uses it from now on; `duration` is how long it takes to be noticed.
-
-    What the thief can do and what noticing means is the scenario's business (`Scenario.compromise`, `Scenario.notice`): in the
-    issuance cluster an outsider signs documents with it, back-dated as it pleases, and on noticing an operator revokes the key.
-    Signatures by that key between theft and revocation are suspect; from the revocation's place in the log on, none may be
-    accepted, whatever time it claims.
-    """
-
-    tags: ClassVar[Collection[str]] = ("theft",)
-    for_real: ClassVar[bool] = True
-    issuer: str
-
-    def strike(self, world: World) -> FaultOutcome:
-        """Hand the key to the thief; notice after `duration` seconds."""
-        victims = world.compromise(self.issuer)
-        if not victims:
-            return FaultOutcome("nothing")
-        world.end_later(self.duration, lambda: world.notice(self.issuer))
-        return FaultOutcome("struck", victims)
-
-
-# -- mixes ------------------------------------------------------------------------------------------
-
-
-def kills() -> FaultMix:
-    """Processes die and are restarted."""
-    return FaultMix([("kill", lambda random, cast: Kill(target=target_of(random, cast), duration=downtime_of(random)))])
-
-
-def power_losses() -> FaultMix:
-    """Machines lose power; what the disk keeps is drawn: nothing, lengths without data, a prefix (often all of it) or a random half."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        units, subset = random.randrange(6), random.randrange(2**16)
-        keep = random.choice(["none", "none", "zeros:1" if units % 2 else "zeros", f"prefix:{units}", f"subset:{subset}"])
-        return PowerLoss(target=target_of(random, cast), keep=keep, duration=downtime_of(random))
-
-    return FaultMix([("power-loss", draw)])
-
-
-def pauses() -> FaultMix:
-    """Processes stop for a while."""
-    return FaultMix([("pause", lambda random, cast: Pause(target=target_of(random, cast), duration=duration_of(random)))])
-
-
-def outages() -> FaultMix:
-    """Several hosts die, or lose power, at the same moment: a rack, a room, a bad release."""
-
-    def kill(random: Random, _cast: Cast) -> Fault:
-        return Kill(target=random.choice(["minority", "majority", "all"]), duration=downtime_of(random))
-
-    def power_loss(random: Random, _cast: Cast) -> Fault:
-        keep = random.choice(["none", "all", f"subset:{random.randrange(2**16)}"])
-        return PowerLoss(target=random.choice(["minority", "majority", "all"]), keep=keep, duration=downtime_of(random))
-
-    return FaultMix([("kill", kill), ("power-loss", power_loss)])
-
-
-def key_compromise() -> FaultMix:
-    """Keys are stolen, and it is noticed."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return CompromiseKey(issuer=random.choice(cast.keys), duration=duration_of(random))
-
-    return FaultMix([("compromise-key", draw)])
 
 
 def every(cast: Cast) -> FaultMix:

@@ -142,7 +142,7 @@ class Stack:
             handle = machine.handle
             target = machine_at(self.world, machine, address)
             machine.addressee = "" if target is None else target.name
-            self.world.cross(machine, "send")
+            self.world.targeting.cross(machine, "send")
             return machine.handle is handle
         return True
 

@@ -132,11 +132,12 @@ class Network:
         payload = encode(body, machine.name, to)
         self.sent += 1
         now = world.now
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         world.note((1, now, machine.index, target.index, machine.sends, form, payload))
         message = Delivery(machine.name, to, body, form, request, index, now)
-        if world.trace is not None:
-            world.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
+        if log.trace is not None:
+            log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
         if self._cuts or self._troubles or not world.noise.quiet:
             self._route(machine, target, message, len(payload))
         else:  # nothing can become of it, and most messages are such
@@ -146,11 +147,12 @@ class Network:
         """Put a kernel's segment on its link."""
         world = self._world
         self.sent += 1
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         world.note((1, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
-        if world.trace is not None:
-            world.traced(index, "send", machine.name, None, {"to": target.name, "body": repr(segment), "boundary": machine.sends})
+        if log.trace is not None:
+            log.traced(index, "send", machine.name, None, {"to": target.name, "body": repr(segment), "boundary": machine.sends})
         if machine is target:
             machine.kernel().looped.append(message)
             world.schedule_delivery(world.now + LOOPBACK, machine.index, machine.sends, message, target)
@@ -253,16 +255,17 @@ class Network:
             return
         target.deliveries += 1
         if target.armed:
-            world.cross(target, "deliver")
+            world.targeting.cross(target, "deliver")
             if target.handle is not handle:
                 self._drop(message, "dead")
                 return
         self.delivered += 1
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         world.note((2, world.now, message.index, target.index))
-        if world.trace is not None:
+        if log.trace is not None:
             detail = {"sender": message.sender, "body": message.body, "sent": message.sent, "boundary": target.deliveries}
-            world.traced(index, "deliver", message.to, message.index, detail)
+            log.traced(index, "deliver", message.to, message.index, detail)
         if handle.arrive(message):
             world.run(target)
 
@@ -283,25 +286,27 @@ class Network:
         world, segment = self._world, message.body
         target.deliveries += 1
         if target.armed and target.alive:
-            world.cross(target, "deliver")
+            world.targeting.cross(target, "deliver")
         if not target.powered:
             self._drop(message, "dead")
             return
         self.delivered += 1
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         world.note((2, world.now, message.index, target.index))
-        if world.trace is not None:
+        if log.trace is not None:
             detail = {"sender": message.sender, "body": repr(segment), "sent": message.sent, "boundary": target.deliveries}
-            world.traced(index, "deliver", message.to, message.index, detail)
+            log.traced(index, "deliver", message.to, message.index, detail)
         target.kernel().arrive(segment)
 
     def _drop(self, message: Delivery, why: str) -> None:
         world = self._world
         self.dropped += 1
-        world.index = index = world.index + 1
+        log = world.event_log
+        log.index = index = log.index + 1
         world.note((3, world.now, message.index, why))
-        if world.trace is not None:
+        if log.trace is not None:
             body = repr(message.body) if message.form == SEGMENT else message.body
-            world.traced(index, "drop", message.to, message.index, {"sender": message.sender, "body": body, "why": why})
+            log.traced(index, "drop", message.to, message.index, {"sender": message.sender, "body": body, "why": why})
         if message.form == SEGMENT:
             message.body.stack.lost(message.body)

@@ -54,7 +54,7 @@ class HostOutput(io.TextIOBase):
         *lines, rest = text.split("\n")
         self._unfinished[machine.name] = (machine.incarnation, rest)
         for line in lines:
-            self._world.log(self._level, line)
+            self._world.event_log.log(self._level, line)
         return len(text)
 
     @property
@@ -124,7 +124,7 @@ class HostLogs(logging.Handler):
             text = f"{record.msg!s:.200} ({type(error).__name__} in its arguments)" if isinstance(record.msg, str) else repr(error)
         if record.exc_info and record.exc_info[1] is not None:
             text += "\n" + "".join(traceback.format_exception_only(record.exc_info[1])).rstrip()
-        self._world.log(record.levelname.lower(), f"{record.name}: {text}")
+        self._world.event_log.log(record.levelname.lower(), f"{record.name}: {text}")
 
 
 class HostWarnings:
@@ -158,7 +158,7 @@ class HostWarnings:
         place = machine.name, machine.incarnation, category, text, filename, lineno
         if place not in self._told:
             self._told.add(place)
-            self._world.log("warning", f"{category.__name__}: {text} ({filename}:{lineno})")
+            self._world.event_log.log("warning", f"{category.__name__}: {text} ({filename}:{lineno})")
 
     def _unawaited(self, coroutine: CoroutineType[object, object, object]) -> None:
         """A coroutine was freed that never began."""

@@ -13,7 +13,7 @@ host from *within* its own slice, the batch of runnable tasks that trio is worki
 list when it asks for the tasks to be shuffled, which is also where task order is decided.
 
 **Every private name of trio that Killpoint uses is used here, in `trio_parts.py` or in `trio_sockets.py`, and nowhere else**;
-`tests/sim/test_trio_driver.py` says which one moved when one does.  Checked against trio 0.35.
+`tests/sim/runtime/test_trio_driver.py` says which one moved when one does.  Checked against trio 0.35.
 """
 
 from __future__ import annotations

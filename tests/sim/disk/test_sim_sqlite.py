@@ -14,7 +14,7 @@ from sim_worlds import idle, open_world
 from killpoint import sqlite
 from killpoint.sim.faults import DiskFull, FsyncError
 
-PROJECT = Path(__file__).resolve().parents[2]
+PROJECT = Path(__file__).resolve().parents[3]
 spec = importlib.util.spec_from_file_location("sqlite_power_loss", PROJECT / "benchmarks" / "sqlite_power_loss.py")
 assert spec is not None
 assert spec.loader is not None

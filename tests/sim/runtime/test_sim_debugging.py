@@ -60,7 +60,7 @@ def use_the_real_world(seen):
     print("at the prompt")
     logging.getLogger("prompt").info("hello")
     with socket.socket() as sock:
-        seen.update(socket=type(sock).__module__, time=time.time(), source=Path(__file__).with_name("linux_sockets.txt").exists())
+        seen.update(socket=type(sock).__module__, time=time.time(), source=Path(__file__).with_name("test_sim_capture.py").exists())
     random.random()
     for _ in range(3):
         watchdog._look(watchdog.limit)

@@ -1,6 +1,6 @@
 """The simulated kernel beside Linux: the same calls on loopback sockets have the same results.
 
-Those of Linux stand in `linux_sockets.txt`, which `python tests/sim/test_sim_kernel.py` writes there.
+Those of Linux stand in `linux_sockets.txt`, which `PYTHONPATH=tests/sim python tests/sim/kernel/test_sim_kernel.py` writes there.
 """
 
 import errno

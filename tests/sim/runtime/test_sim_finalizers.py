@@ -139,7 +139,7 @@ else:
 
 @pytest.mark.parametrize("what", ["run", "open world"])
 def test_nor_does_one_at_the_end_of_the_process(tmp_path, what):
-    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parent)}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, Path(__file__).parents[:2]))}
     command = [sys.executable, "-c", AT_EXIT, str(tmp_path), what]
     ended = subprocess.run(command, capture_output=True, text=True, env=environment, check=True)
     assert (ended.stdout, ended.stderr) == ("", "")

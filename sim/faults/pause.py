@@ -1,0 +1,49 @@
+"""The fault that pauses a process and resumes it later."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+from typing import TYPE_CHECKING, ClassVar
+
+from ..budget import strike_hosts
+from ..fault import Fault, FaultOutcome
+from ..mix import FaultMix, duration_of, target_of
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
+
+__all__ = ["Pause", "pauses"]
+
+
+class Pause(Fault, frozen=True):
+    """The process is stopped and later continued (SIGSTOP, a long garbage collection, a suspended virtual machine).
+
+    Messages wait for it; its clock goes on, so it may believe for a while to be what it no longer is.  All safety properties
+    may be asserted.
+    """
+
+    tags: ClassVar[Collection[str]] = ("halt", "delay")
+    for_real: ClassVar[bool] = True
+    target: str
+
+    def strike(self, world: World) -> FaultOutcome:
+        """Pause for `duration` seconds."""
+
+        def pause(machine: Machine) -> None:
+            world.pause(machine, world.strike_index)
+            world.end_later(self.duration, partial(_resume, world, machine, machine.incarnation))
+
+        machines = world.resolve_several(self.target, world.strike_action)
+        return strike_hosts(world, [machine for machine in machines if not machine.paused], pause)
+
+
+def _resume(world: World, machine: Machine, incarnation: int) -> None:
+    if machine.incarnation == incarnation and machine.alive:
+        world.resume(machine)
+
+
+def pauses() -> FaultMix:
+    """Processes stop for a while."""
+    return FaultMix([("pause", lambda random, cast: Pause(target=target_of(random, cast), duration=duration_of(random)))])
