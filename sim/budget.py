@@ -1,8 +1,8 @@
-"""The budget: how many hosts may be impaired at once.
+"""The fault budget: a limit on how many system hosts may be impaired at once.
 
-A protocol promises progress while a majority of its hosts is up and connected.  In a quorum-safe run faults never exceed that, so that
-progress may be demanded afterwards; in an unlimited run only safety is.  The budget is looked at when a fault strikes and not when it
-is planned: whatever an action was moved to, the promise holds.
+A protocol promises progress while a majority of its hosts is up and connected.  Faults in a quorum-safe run stay within that limit, so the
+run can check liveness.  An unlimited run normally checks only safety.  The budget is checked when a fault is injected, not when it is
+planned, so it still holds after the shrinker has moved actions.
 """
 
 from __future__ import annotations
@@ -20,8 +20,11 @@ __all__ = ["affords", "impaired", "strike_hosts"]
 
 
 def impaired(world: World) -> frozenset[str]:
-    """The system hosts that are down, paused, starved, short of memory, cut off from a majority of the system in either direction, or
-    whose disk is in trouble."""
+    """Return the names of the impaired system hosts.
+
+    A host is impaired if it is down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired if it lacks a
+    two-way link to a majority of the system.
+    """
     majority = len(world.system) // 2 + 1
     cut = world.network.is_cut
     found = set()
@@ -35,12 +38,12 @@ def impaired(world: World) -> frozenset[str]:
 
 
 def affords(world: World, hosts: Sequence[str]) -> bool:
-    """True if impairing these hosts as well stays within what the system tolerates."""
+    """Return True if the budget allows impairing `hosts` in addition to those already impaired."""
     return world.tolerates is None or len(impaired(world) | (set(hosts) & set(world.system))) <= world.tolerates
 
 
 def strike_hosts(world: World, machines: Sequence[Machine], hit: Callable[[Machine], str | None]) -> FaultOutcome:
-    """Hit each of these hosts, if there are any and the budget affords all of them; `hit` may give a detail for people."""
+    """Call `hit` on each machine, unless there are none or they would exceed the budget.  `hit` may return a detail for reports."""
     names = tuple(machine.name for machine in machines)
     if not names:
         return FaultOutcome("nothing")

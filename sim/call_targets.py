@@ -1,7 +1,7 @@
-"""Whom each call asked: an operation may draw its server itself, and then no argument says which it was.
+"""Find out from a trace which hosts each client call contacted.
 
-A trace has what clients sent.  What a client sends between the beginning and the end of an operation belongs to that one, since it does one
-thing at a time.
+An operation may pick its server at random, so its arguments do not show the server.  A client runs one operation at a time, so every
+message that it sends between an invocation and its completion belongs to that operation.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from .trace import TraceEvent
 __all__ = ["Sendings", "asked"]
 
 _SEGMENT = re.compile(r"(syn-ack|syn|ack|data|fin|rst|unreachable) \d+ > \d+(, encrypted)?")
-"""How a trace writes what a connection sends."""
+"""Matches the trace text of a TCP segment."""
 
 
 class Sendings(list[TraceEvent]):
-    """A trace that keeps only what `asked` looks at, so that a long run takes little memory."""
+    """A trace that keeps only the events that `asked` needs, so that a long run takes little memory."""
 
     def __init__(self) -> None:
         super().__init__()
         self._clients: set[str | None] = set()
 
     def append(self, event: TraceEvent) -> None:
-        """Keep the event if it is the beginning or the end of an operation, or something that a client sends."""
+        """Keep the event if it is an invocation, a completion or a client's send."""
         if event.kind == "invoke":
             self._clients.add(event.host)
         if event.kind in ("invoke", "complete") or (event.kind == "send" and event.host in self._clients):
@@ -36,9 +36,9 @@ class Sendings(list[TraceEvent]):
 def asked(
     actions: Sequence[Action], missed: Mapping[int, str], trace: Iterable[TraceEvent], system: Collection[str]
 ) -> dict[int, tuple[str, ...]]:
-    """The hosts of the `system` that each call sent something to, by the call's position, in the order of the first sending to each.
+    """Map the position of each call to the `system` hosts that it contacted, in order of first contact.
 
-    `missed` has the positions of calls that did not begin.  Nothing is told of a system of one host.
+    `missed` holds the positions of calls that never started.  The result is empty for a system with one host.
     """
     if len(system) < 2:
         return {}
@@ -53,18 +53,18 @@ def asked(
     for event in trace:
         if event.kind == "invoke":
             left = begun.get(event.host or "")
-            now[event.host] = found.setdefault(left.pop(), {}) if left else {}  # the final operations are no calls of the schedule
+            now[event.host] = found.setdefault(left.pop(), {}) if left else {}  # final operations are not in the schedule
         elif event.kind == "complete":
             now.pop(event.host, None)
         elif event.kind == "send" and event.host in now:
             to, body = str(event.detail["to"]), event.detail["body"]
-            if to in system and (not isinstance(body, str) or _asks(body, event.host, to, segments)):
+            if to in system and (not isinstance(body, str) or _is_new_request(body, event.host, to, segments)):
                 now[event.host][to] = None
     return {place: tuple(hosts) for place, hosts in found.items() if hosts}
 
 
-def _asks(body: str, client: str | None, to: str, known: set[tuple[str | None, str, str]]) -> bool:
-    """Whether this is a message, or a segment that begins a connection or brings data, and does so for the first time."""
+def _is_new_request(body: str, client: str | None, to: str, known: set[tuple[str | None, str, str]]) -> bool:
+    """Return True for a plain message, or for a SYN or data segment that is not a known retransmission."""
     segment = _SEGMENT.match(body)
     if segment is None:
         return True

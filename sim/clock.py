@@ -1,15 +1,18 @@
-"""A machine's clocks: what time its programs believe it is.
+"""The clocks of one machine, as its programs read them.
 
-All of them advance together, and may run fast or slow; they differ in where they begin.  The **wall** clock tells the date, plus an
-offset that may be anything, may change at any moment, and may stand still.  The **monotonic** clock counts from when the machine was
-switched on, so it begins anew after a power loss.  **trio's** clock, which its deadlines are on, begins anywhere in each process.  So
-times of different hosts, boots or processes cannot be compared, and a program that does so fails at once, as it would on real machines.
+All three clocks advance together and may run fast or slow.  They differ in their origin:
 
-The world's time is nobody's: trio's clock in a host reads `world.now + ahead`, where `ahead` is brought up to date before each slice of a
-host whose clock drifts, and otherwise only when a process begins.
+- The **wall** clock gives the date plus an offset.  Faults can change the offset or freeze the clock.
+- The **monotonic** clock counts from power-on, so it restarts after a power loss.
+- **trio's** clock, which deadlines use, has a different origin in each process.
 
-Where clocks begin are whole numbers, so that they all round alike, and trio's is never later than the monotonic one: then a sleep
-for what the monotonic clock says is left always takes some time, however little.
+A program that compares times from different hosts, boots or processes therefore fails at once, as it would on real machines.
+
+No program sees the world's time directly.  trio's clock reads `world.now + ahead`.  `ahead` is updated when a process starts, and before
+each slice if the clock drifts.
+
+Origins are whole numbers, so that all clocks round alike.  trio's clock is never ahead of the monotonic clock.  Sleeping for a remainder
+computed from the monotonic clock therefore always advances time.
 """
 
 from __future__ import annotations
@@ -23,23 +26,25 @@ if TYPE_CHECKING:
 __all__ = ["EPOCH", "UPTIME", "MachineClock"]
 
 EPOCH = 1_767_225_600.0
-"""When every world begins, by the wall: the first second of 2026, UTC."""
+"""The wall-clock time at which every world starts: 2026-01-01 00:00:00 UTC."""
 
 UPTIME = 32_768
-"""For how many seconds, at most, machines have been on when a run begins; a power of two, so that the clocks of all hosts round alike."""
+"""The longest uptime of a machine at the start of a run, in seconds.  It is a power of two, so that all hosts' clocks round alike."""
 
 REBOOTED = 64
-"""The same for a machine that has just been switched on: a minute passes before its programs begin."""
+"""The longest uptime of a machine whose program starts after a power loss, in seconds."""
 
 _BY_HOST, _BY_NUMBER, _BY_SEED = 0x9E3779B9, 0x6A09E667, 0x9E3779B97F4A7C15
-"""Parts of irrational numbers: multiples of them are spread evenly, so that no two clocks are close to each other."""
+"""Fractional parts of irrational numbers.  Their multiples spread evenly, which keeps clock origins apart."""
 
 
 class MachineClock:
     """The clocks of one machine.
 
-    `ahead` is how many seconds trio's clock is ahead of the world now, and `offset` the wall clock of the right time;
-    `blocked` is how long the program has blocked in its present slice, of which both take account.
+    Attributes:
+        ahead: Seconds by which trio's clock is ahead of the world's time.
+        offset: Seconds by which faults have shifted the wall clock.
+        blocked: Seconds that the program has spent in blocking calls during the current slice.  All clocks include them.
     """
 
     __slots__ = (
@@ -65,10 +70,10 @@ class MachineClock:
         self.offset = 0.0
         self.rate = 1.0
         self.true = True
-        """Whether trio's clock tells the world's time."""
+        """True while trio's clock equals the world's time."""
 
     def begin(self, *, switched_on: bool) -> None:
-        """A process begins, perhaps because the machine has just been switched on."""
+        """Choose the clock origins for a new process.  `switched_on` means that the machine has just been powered on."""
         uptime = self._machine.world.uptime
         if not uptime:
             return
@@ -76,31 +81,31 @@ class MachineClock:
             self.update()
         if switched_on:
             self._boots += 1
-            self._switched_on = -float(floor(self._right()))
+            self._switched_on = -float(floor(self._elapsed()))
         span = REBOOTED if self._boots else uptime
-        # In the order of the two: the monotonic clock is in the last quarter of the span, trio's in the one before.
-        self._monotonic = self._switched_on + span * 3 // 4 + self._place(self._boots, span * 3 // 16)
-        self._start = self._switched_on + span // 2 + self._place(self._machine.incarnation, span // 4)
+        # Keep trio's clock behind the monotonic clock: they start in the third and the fourth quarter of the span.
+        self._monotonic = self._switched_on + span * 3 // 4 + self._origin_offset(self._boots, span * 3 // 16)
+        self._start = self._switched_on + span // 2 + self._origin_offset(self._machine.incarnation, span // 4)
         self.true = False
         self.ahead = self._stray + self._start
 
-    def _place(self, number: int, size: int) -> int:
-        """A whole number below `size`, another one for each host and number."""
+    def _origin_offset(self, number: int, size: int) -> int:
+        """Return an integer below `size` that depends on the seed, the host and `number`."""
         world = self._machine.world
         spread = (world.seed * _BY_SEED >> 32) + self._machine.index * _BY_HOST + number * _BY_NUMBER
         return (spread & 0xFFFF_FFFF) * size >> 32
 
-    def _right(self) -> float:
-        """Seconds since the world began, as this machine counts them."""
+    def _elapsed(self) -> float:
+        """Return the seconds since the world started, as measured by this machine."""
         return self._machine.world.now + self._stray
 
     def monotonic(self) -> float:
-        """Seconds since the machine was switched on."""
+        """Return the seconds since the machine was powered on."""
         return self._machine.world.now + self.ahead + (self._monotonic - self._start)
 
     def wall(self) -> float:
-        """Seconds since 1970, UTC, as this machine has it."""
-        return EPOCH + (self._right() if self._frozen is None else self._frozen) + self.offset
+        """Return this machine's Unix time in seconds."""
+        return EPOCH + (self._elapsed() if self._frozen is None else self._frozen) + self.offset
 
     def processor(self) -> float:
         """Return the processor time of the program in seconds.  Computing takes no virtual time, so it is always 0."""
@@ -121,10 +126,10 @@ class MachineClock:
         self._readings[clock] = now, reading
         return reading
 
-    # -- what faults do ---------------------------------------------------------------------------
+    # -- faults -----------------------------------------------------------------------------------
 
     def run_at(self, rate: float) -> None:
-        """From now on a second of the world takes `rate` seconds here."""
+        """Make the clocks advance `rate` seconds per second of world time from now on."""
         self._wrong = self._ahead()
         self._since = self._machine.world.now
         self.rate = rate
@@ -134,22 +139,22 @@ class MachineClock:
         self.update()
 
     def freeze(self) -> None:
-        """The wall clock stands still."""
-        self._frozen = self._right()
+        """Stop the wall clock."""
+        self._frozen = self._elapsed()
 
     def thaw(self) -> None:
-        """It goes on, with the right time."""
+        """Restart the wall clock at the time that it would have reached without the freeze."""
         self._frozen = None
 
-    # -- for whoever runs the machine -------------------------------------------------------------
+    # -- used by the world ------------------------------------------------------------------------
 
     def update(self) -> None:
-        """Bring `ahead` up to date; to be called before a slice while the clock drifts."""
+        """Recompute `ahead`.  Call this before each slice while the clock drifts."""
         self._stray = self._ahead() + self.blocked
         self.ahead = self._stray + self._start
 
     def block(self, seconds: float) -> None:
-        """The program has blocked for so long, by its own clock.  What else its host could do comes after that."""
+        """Account for a blocking call of `seconds` by the host's clock.  The host's other tasks run only after that time."""
         engine = self._machine.engine
         if self._start and engine is not None:
             engine.suspend(self._machine.world.trap)
@@ -158,16 +163,16 @@ class MachineClock:
         self.ahead = self._stray + self._start
 
     def unblock(self) -> float:
-        """The slice is over: for how many seconds of the world the machine stands still."""
+        """Reset `blocked` at the end of a slice.  Return how long the machine must pause, in seconds of world time."""
         seconds, self.blocked = self.blocked, 0.0
         self._stray -= seconds
         if self._start:
-            self._stray = self._ahead()  # exactly: what rounding had left over would keep the host from waking in time
+            self._stray = self._ahead()  # recompute, because a rounding error would make the host wake late
         self.ahead = self._stray + self._start
         return seconds / self.rate
 
     def in_world(self, deadline: float) -> float:
-        """When the world reaches what this machine calls `deadline`: the first moment at which its clock is not before it."""
+        """Convert a deadline on trio's clock to the earliest world time at which that clock has reached it."""
         if self.true:
             return deadline
         start = self._start
@@ -181,7 +186,7 @@ class MachineClock:
                 moment = self._since + (moment - self._wrong - self._since) / self.rate
         elif moment + start >= deadline:
             return moment
-        least = ulp(start) / 4  # what the clock can tell apart may be far more than what the world can
+        least = ulp(start) / 4  # the host's clock may be much coarser than the world's
         while moment + (self._ahead_at(moment) + start) < deadline:
             moment = max(nextafter(moment, inf), moment + least)
         return moment

@@ -58,7 +58,7 @@ __all__ = [
 
 FORMAT = "killpoint.schedule/1"
 BEHAVIOUR = 2
-"""The version of the simulator's behaviour.  Raise it with every change that gives an existing schedule another run digest."""
+"""The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
@@ -70,11 +70,11 @@ MAX_UPTIME = 1_000_000_000
 
 
 class ScheduleError(ValueError):
-    """A schedule file that cannot be used: one sentence with the file, the line and what to do."""
+    """A schedule file cannot be used.  The message names the file, the line and the problem."""
 
 
 class Failure(msgspec.Struct, frozen=True):
-    """How the schedule failed when it was filed: the property, the kind of evidence, the reason, and the run's digest."""
+    """How a schedule failed when it was saved: the property, the kind of evidence, the reason and the run digest."""
 
     property: str
     kind: str
@@ -83,7 +83,7 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 class Filed(msgspec.Struct, frozen=True):
-    """A schedule as it was found in a file, with what was noted about it."""
+    """The contents of a schedule file: the schedule and its metadata."""
 
     schedule: Schedule
     failure: Failure | None = None
@@ -93,7 +93,7 @@ class Filed(msgspec.Struct, frozen=True):
 
 @cache
 def versions() -> Mapping[str, str]:
-    """The versions that a run depends on: those of this process, looked up once, which takes some milliseconds."""
+    """Return the versions of the software that a run depends on.  The first call takes a few milliseconds."""
     from importlib.metadata import version  # noqa: PLC0415  # slow to import, and needed only when a file is written
 
     return {"killpoint": version("killpoint"), "behaviour": str(BEHAVIOUR), "python": platform.python_version(), "trio": version("trio")}
@@ -103,7 +103,7 @@ def versions() -> Mapping[str, str]:
 
 
 def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
-    """A schedule as JSON text, one action to a line.  `notes` are kept with the versions in `made_by`, where every version reads them."""
+    """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
     head: dict[str, object] = {
         "format": FORMAT,
         "scenario": schedule.scenario,
@@ -140,7 +140,7 @@ def _plain(item: Action | Override) -> object:
 
 
 def write(path: Path, schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> None:
-    """Write a schedule file, whole or not at all; makes the folder if need be."""
+    """Write a schedule file atomically, creating its folder if necessary."""
     write_whole(path, [encode(schedule, failure=failure, code=code, notes=notes).encode()])
 
 
@@ -148,26 +148,32 @@ def write(path: Path, schedule: Schedule, *, failure: Failure | None = None, cod
 
 
 def read(path: Path, scenario: type[Scenario] | None = None) -> Filed:
-    """Read a schedule file; `scenario` gives operation arguments their declared types, and the schedule must fit it.
+    """Read a schedule file.
 
-    Without one its faults must be ours, or of modules that have been imported: see `header`.
+    Args:
+        path: The file.
+        scenario: If given, the schedule is validated against it, and operation arguments get their declared types.  Without it, custom
+            fault kinds must already be imported (see `header`).
+
+    Returns:
+        The schedule and its metadata.
 
     Raises:
-        ScheduleError: the file is missing, too large, or not a schedule that this version can run.
+        ScheduleError: The file is missing, too large, or not a schedule that this version can run.
     """
-    return decode(_bytes(path), str(path), scenario)
+    return decode(_read_bytes(path), str(path), scenario)
 
 
 def header(path: Path) -> Schedule:
-    """A schedule file without its actions: what it says of scenario and mutant.  Faults may be of kinds that the scenario will define.
+    """Read a schedule without its actions, to learn its scenario and mutant.  Unknown fault kinds are not an error.
 
     Raises:
-        ScheduleError: see `read`.
+        ScheduleError: See `read`.
     """
-    return decode(_bytes(path), str(path), strange=True).schedule.replace(actions=())
+    return decode(_read_bytes(path), str(path), strange=True).schedule.replace(actions=())
 
 
-def _bytes(path: Path) -> bytes:
+def _read_bytes(path: Path) -> bytes:
     try:
         status = path.stat()
         size = status.st_size
@@ -181,22 +187,22 @@ def _bytes(path: Path) -> bytes:
 
 
 def line_of(path: Path, field: str) -> str:
-    """`, line 3` for the line of a top-level field of a schedule file; empty if it cannot be told."""
+    """Return a suffix such as `, line 3` that locates a top-level field of a schedule file, or "" if it is not found."""
     text = path.read_text(encoding="utf-8", errors="replace")
     position = _positions(text).get((field, -1))
     return "" if position is None else f", line {text.count(chr(10), 0, position) + 1}"
 
 
 def decode(raw: bytes, source: str, scenario: type[Scenario] | None = None, *, strange: bool = False) -> Filed:
-    """Decode a schedule; with `strange` without faults of unknown kinds.
+    """Decode a schedule.  `source` names it in errors.  If `strange` is true, skip faults of unknown kinds.
 
     Raises:
-        ScheduleError: see `read`.
+        ScheduleError: See `read`.
     """
     try:
         text = raw.decode("utf-8-sig")
-        document = json.loads(text, parse_constant=_constant)
-        if "\\u" in text:  # escapes can spell halves of characters, which no text may hold
+        document = json.loads(text, parse_constant=_parse_constant)
+        if "\\u" in text:  # an escape can produce a lone surrogate, which is not valid text
             json.dumps(document, ensure_ascii=False).encode()
     except UnicodeEncodeError:
         raise ScheduleError(f"{source}: not a schedule: a \\u escape spells half a character") from None
@@ -215,12 +221,12 @@ def decode(raw: bytes, source: str, scenario: type[Scenario] | None = None, *, s
         raise ScheduleError(f"{source}: not a schedule: {error}") from None
     try:
         return _Decoder(text, source, scenario, strange=strange).document(document)
-    except RecursionError:  # newer versions of Python parse more than they can look at
+    except RecursionError:  # newer Pythons parse deeper nesting than the decoder can walk
         raise ScheduleError(f"{source}: nested far too deeply for a schedule") from None
 
 
-def _constant(name: str) -> float:
-    """What JSON does not know and Python writes: an argument may be infinite, and whatever may not be says so itself."""
+def _parse_constant(name: str) -> float:
+    """Parse Python's non-standard JSON constants.  Infinity is a valid argument, and fields that must be finite check that themselves."""
     if name == "NaN":
         raise ValueError("NaN is not a number that a schedule may hold")
     return float(name)
@@ -230,7 +236,7 @@ _Kind = TypeVar("_Kind")
 
 
 class _Decoder:
-    """Turns the parsed document into a schedule; knows where in the text everything stands."""
+    """Converts a parsed JSON document to a schedule, and adds line numbers to errors."""
 
     def __init__(self, text: str, source: str, scenario: type[Scenario] | None, *, strange: bool) -> None:
         self._text = text
@@ -241,7 +247,7 @@ class _Decoder:
         self._places: dict[tuple[str, int], int] | None = None
 
     def fail(self, message: str, key: str = "", number: int = -1) -> ScheduleError:
-        """The error, with the line of a top-level field or of the `number`-th item of one."""
+        """Return an error with the line of the top-level field `key`, or of its item `number`."""
         if self._places is None:
             self._places = _positions(self._text)
         position = self._places.get((key, number))
@@ -249,7 +255,7 @@ class _Decoder:
         return ScheduleError(f"{self._source}{line}: {message}")
 
     def document(self, document: object) -> Filed:
-        """The whole file."""
+        """Decode and validate the whole document."""
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
@@ -301,7 +307,7 @@ class _Decoder:
         )
 
     def _field(self, document: dict[str, object], key: str, kind: type[_Kind], default: _Kind | None) -> _Kind:
-        """A top-level field; without a default it must be there."""
+        """Return a top-level field as `kind`.  The field is required if `default` is None."""
         value = document.get(key)
         if value is None:
             if default is None:
@@ -314,7 +320,7 @@ class _Decoder:
 
     def _settings(self, document: dict[str, object]) -> dict[str, Value]:
         try:
-            return {str(name): _frozen(value) for name, value in self._field(document, "settings", dict, {}).items()}
+            return {str(name): _freeze(value) for name, value in self._field(document, "settings", dict, {}).items()}
         except ValueError as error:
             raise self.fail(f'"settings": {error}', "settings") from None
 
@@ -337,12 +343,12 @@ class _Decoder:
 
     def _action(self, item: object) -> Action:
         if not isinstance(item, dict):
-            raise ValueError("an action is an object")  # noqa: TRY004  # a ValueError is what the caller turns into a sentence
+            raise ValueError("an action is an object")  # noqa: TRY004  # the caller catches ValueError
         if "fault" not in item:
             call = msgspec.convert(item, Call, strict=True)
             spec = self._operations.get(call.operation)
             types = spec.types if spec is not None else {}
-            arguments = {name: _typed(value, types.get(name)) for name, value in call.arguments.items()}
+            arguments = {name: _convert_argument(value, types.get(name)) for name, value in call.arguments.items()}
             return msgspec.structs.replace(call, arguments=arguments)
         fields = dict(item)
         name = fields.pop("fault")
@@ -364,14 +370,14 @@ class _Decoder:
         for place, item in enumerate(self._field(document, "overrides", list, [])):
             try:
                 override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise)
-                overrides.append(_possible(override))
+                overrides.append(_check_override(override))
             except (msgspec.ValidationError, ValueError) as error:
                 raise self.fail(f"override {place}: {error}", "overrides", place) from None
         return tuple(overrides)
 
 
-def _possible(override: Override) -> Override:
-    """Refuse what would turn back time or run a task twice."""
+def _check_override(override: Override) -> Override:
+    """Return `override`, or raise ValueError if its delay is out of range or its task order is not a permutation."""
     seconds: tuple[float, ...] = ()
     match override:
         case MessageNoise():
@@ -387,19 +393,19 @@ def _possible(override: Override) -> Override:
     return override
 
 
-def _typed(value: object, annotation: object) -> Value:
-    """An operation's argument, as its annotation says; without one, lists become tuples."""
-    value = _frozen(value)
+def _convert_argument(value: object, annotation: object) -> Value:
+    """Convert an operation's argument to its annotated type.  Without an annotation, lists become tuples."""
+    value = _freeze(value)
     if annotation is None or isinstance(annotation, str):
         return value
     return msgspec.convert(value, annotation)
 
 
-def _frozen(value: object, depth: int = 0) -> Value:
+def _freeze(value: object, depth: int = 0) -> Value:
     if depth > MAX_DEPTH:
         raise ValueError(f"lists are nested more than {MAX_DEPTH} deep")
     if isinstance(value, list):
-        return tuple(_frozen(item, depth + 1) for item in value)
+        return tuple(_freeze(item, depth + 1) for item in value)
     if isinstance(value, int) and not -(2**63) <= value < 2**64:
         raise ValueError(f"{str(value)[:20]}... does not fit into 64 bits")
     if isinstance(value, dict):
@@ -408,7 +414,7 @@ def _frozen(value: object, depth: int = 0) -> Value:
 
 
 def _positions(text: str) -> dict[tuple[str, int], int]:
-    """Offsets of the top-level fields of a JSON object, and of the items of those that are arrays."""
+    """Return the text offsets of the top-level fields of a JSON object and of their array items."""
     scan = json.JSONDecoder().raw_decode
     found: dict[tuple[str, int], int] = {}
 

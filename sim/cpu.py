@@ -1,4 +1,4 @@
-"""How fast a machine goes: programs that block, machines that are starved, clocks that drift."""
+"""Timing effects on a whole machine: blocking calls, CPU starvation and clock drift."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ __all__ = ["drift", "stand_still"]
 
 
 def stand_still(world: World, machine: Machine) -> None:
-    """After a slice: what its program has blocked for, and what it is starved of, passes now.  Messages wait as for a paused host."""
+    """Pause a machine after a slice for the time that it spent blocked or starved of CPU.  Messages to it wait."""
     seconds = machine.clock.unblock() + machine.slow
     if not machine.paused:
         machine.paused = True
         incarnation = machine.incarnation
 
-        def go_on() -> None:
+        def resume_machine() -> None:
             if machine.incarnation == incarnation and machine.alive:
                 world.resume(machine)
 
-        world.schedule_timer(world.now + seconds, machine, go_on)
+        world.schedule_timer(world.now + seconds, machine, resume_machine)
 
 
 def drift(world: World, machine: Machine, rate: float) -> None:
-    """A machine's clocks run at another rate from now on, so when it is to be woken is another moment."""
+    """Change the rate of a machine's clocks and reschedule its wake-up."""
     machine.clock.run_at(rate)
-    machine.bound = -inf  # within its own slice the machine is planned anew after that
+    machine.bound = -inf  # makes the world reschedule the machine after its slice
     if machine.engine is not None and not machine.paused and world.running is not machine:
         world.wake(machine, max(world.now, machine.clock.in_world(machine.engine.next_deadline())))

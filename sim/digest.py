@@ -1,12 +1,11 @@
-"""The rolling digest: two runs are the same run if and only if their digests are equal.
+"""A rolling hash of a run.  Two runs are identical if and only if their digests are equal.
 
-Every event, payload, disk byte, task choice and observed state goes in, in order, as a flat tuple of numbers, strings and bytes.
-Tuples are collected and hashed in blocks of a fixed number: `marshal` in its version 2 is a canonical form for such tuples (no back
-references, no interning, the same bytes on every supported Python), at a tenth of a microsecond per field.  Payloads are encoded first,
-by msgpack with unordered collections sorted.
+Every event, payload, disk write, task choice and observation is added in order, as a flat tuple of numbers, strings and bytes.  Payloads
+are first encoded with msgpack, with unordered collections sorted.  The tuples are hashed in fixed-size blocks.  They are serialized with
+`marshal` version 2, which has no back references or interning and gives the same bytes on every supported Python.  That costs about 0.1
+microseconds per field.
 
-The digest after every block is kept, so that two runs can be compared without keeping either: the first block that differs says
-where to look.
+The hash after each block is kept.  Comparing these hashes locates the first block in which two runs differ.
 """
 
 from __future__ import annotations
@@ -25,19 +24,19 @@ _encoder = msgspec.msgpack.Encoder(order="deterministic", enc_hook=repr)
 
 
 class Digest:
-    """Collects entries; `note` is bound to a list's append and costs next to nothing."""
+    """Collects and hashes entries.  `note` adds an entry, and is a bound `list.append` for speed."""
 
     __slots__ = ("_hash", "blocks", "entries", "note")
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=16)
         self.entries: list[tuple[object, ...]] = []
-        """What waits to be hashed; whoever notes sees to it that `flush` is called once there is a block of it."""
+        """Entries that are not hashed yet.  The world calls `flush` when they fill a block."""
         self.note = self.entries.append
         self.blocks: list[str] = []
 
     def flush(self) -> None:
-        """Hash the whole blocks of what was collected."""
+        """Hash all complete blocks of entries."""
         entries = self.entries
         while len(entries) >= BLOCK:
             self._hash.update(marshal.dumps(entries[:BLOCK], 2))
@@ -45,7 +44,7 @@ class Digest:
             self.blocks.append(self._hash.hexdigest())
 
     def hexdigest(self) -> str:
-        """The digest of everything so far; asking does not change what it will be."""
+        """Return the digest of all entries so far, without changing any state."""
         digest = self._hash.copy()
         for start in range(0, len(self.entries), BLOCK):
             digest.update(marshal.dumps(self.entries[start : start + BLOCK], 2))
@@ -53,5 +52,5 @@ class Digest:
 
 
 def canonical(value: object) -> bytes:
-    """The detail of an incident as canonical bytes."""
+    """Encode the detail of an incident as canonical bytes."""
     return _encoder.encode(value)

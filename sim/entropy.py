@@ -1,11 +1,9 @@
-"""What programs draw: random numbers that do not shift when something else happens.
+"""Random numbers for host programs that stay stable when a schedule is edited.
 
-A plain generator hands out one stream, so whatever draws one number less, a time-out that was not armed because a message was not
-lost, changes all later ones; a schedule with one action less is then another run altogether, and shrinking stops where it should not.
-So the stream begins anew with every short stretch of virtual time, under a key made of the run's seed, the host and the
-stretch.  What a host draws at a time depends on little else, as with the noise of the network.
+With a single stream, one draw more or less shifts all later numbers.  Removing one action would then change the whole run, and shrinking
+would stall.  So the generator is reseeded for every short interval of virtual time, from the run's seed, the host and the interval.
 
-Cost: a draw in a new stretch seeds a Mersenne Twister (10 microseconds), any other costs a comparison more than usual.
+Cost: the first draw in an interval seeds a Mersenne Twister (10 microseconds).  Other draws cost one extra comparison.
 """
 
 from __future__ import annotations
@@ -18,7 +16,7 @@ from .noise import keyed_integer
 __all__ = ["STRETCH", "Entropy"]
 
 STRETCH = 0.02
-"""Virtual seconds."""
+"""The length of a reseeding interval, in virtual seconds."""
 
 
 class _World(Protocol):
@@ -27,7 +25,7 @@ class _World(Protocol):
 
 
 class Entropy(Random):
-    """The generator of one machine, for all its incarnations: seeded by the stretch of time in which it is asked."""
+    """The random generator of one machine, shared by all its incarnations."""
 
     def __init__(self, world: _World, name: str) -> None:
         self._world = world
@@ -35,19 +33,19 @@ class Entropy(Random):
         self._stretch = -1
         super().__init__(0)
 
-    def _begin(self) -> None:
-        """Seed anew if a new stretch has begun."""
+    def _reseed(self) -> None:
+        """Reseed if a new interval has started."""
         stretch = int(self._world.now / STRETCH)
         if stretch != self._stretch:
             self._stretch = stretch
             self.seed(keyed_integer(self._world.seed, "entropy", self._name, stretch))
 
     def random(self) -> float:
-        """As `random.Random.random`."""
-        self._begin()
+        """Return a float in [0, 1)."""
+        self._reseed()
         return super().random()
 
     def getrandbits(self, k: int, /) -> int:
-        """As `random.Random.getrandbits`."""
-        self._begin()
+        """Return an integer with `k` random bits."""
+        self._reseed()
         return super().getrandbits(k)

@@ -1,9 +1,12 @@
-"""The chronicle: what happened in a world, as it happens.
+"""The event log of a world: its history, trace and digest.
 
-Everything has a place in one **global index**; history, trace and digest are three views of that sequence.  The history keeps what
-properties need and is fed to them at once, so that a run stops at the first violation; the trace, when asked for, holds everything with
-its cause; the digest is a hash of everything.  The index rises alike in all modes, so it names the same event in a light run and in the
-traced replay of it.
+Every event has a position in one sequence, its **global index**.  There are three views of that sequence:
+
+- The history holds the events that properties need.  Monitors see each one at once, so a run stops at the first violation.
+- The trace is optional and holds every event with its cause.
+- The digest is a hash of the events.
+
+Indices do not depend on tracing, so an index from an untraced run names the same event in a traced replay.
 """
 
 from __future__ import annotations
@@ -55,23 +58,23 @@ class EventLog:
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
         self.monitors: list[Monitor] = []
-        """Of these properties, in their order; a monitor alone, as a notebook may add one, is known by its class."""
+        """The monitors of `properties`, in the same order.  An extra monitor without a property is reported by its class name."""
         self._watching: list[Monitor] = []
         self._watchers: dict[type[Event], list[tuple[int, Monitor]]] = {kind: [] for kind in EVENTS}
         self._observers_by_names: dict[tuple[str, ...], list[tuple[int, Monitor]]] = {}
-        """Of those, by the names of what a host observes, who looks at any of them."""
+        """A cache of the monitors that are interested in an observation, by the observed names."""
         self.verdict: Verdict | None = None
         self.violated: Monitor | None = None
         self.digest = Digest()
         self.note = self.digest.note
         self.failed: Exception | None = None
         self.looks: Counter[int] = Counter()
-        """By the place of a monitor, how often somebody who looks now and then has found it at work."""
+        """For each monitor's position, how many samples of the check timeout found that monitor running."""
 
     def record(self, event: Event, left: Sequence[tuple[int, Monitor]] | None = None) -> None:
-        """Append to the history, and let the properties look at it until one says that something is violated.
+        """Append an event to the history and feed it to the monitors until one reports a violation.
 
-        `left` are the monitors that have not seen it yet, where it stands in the history already.
+        If `left` is given, the event is already in the history, and only those monitors are fed.
         """
         if left is None:
             self.history.append(event)
@@ -82,14 +85,14 @@ class EventLog:
             left = self._watchers[type(event)] if type(event) is not Observe else self._observers(event)
         if not left:
             return
-        # The time that properties take, and what they print, is not the program's in whose slice this happens.
+        # Clear `running`, so that a monitor's CPU time and output are not attributed to the running host.
         world = self.world
         running, world.running = world.running, None
         try:
             for place, monitor in left:
                 verdict = monitor.feed(event)
                 if verdict is not None:
-                    prop = self._judged_by(place)
+                    prop = self._property_at(place)
                     self.verdict, self.violated = checked(prop, monitor, verdict, event), monitor
                     world.stopped = True
                     return
@@ -99,25 +102,25 @@ class EventLog:
         except Interrupted as stop:
             stop.heard = True
             world.running = running
-            self.monitors[place] = Undecided(self._judged_by(place), monitor, str(stop))
+            self.monitors[place] = Undecided(self._property_at(place), monitor, str(stop))
             self.record(event, [later for later in left if later[0] > place])
-        except Exception as error:  # noqa: BLE001  # of a property, which is the scenario's
+        except Exception as error:  # noqa: BLE001  # a property is user code
             world.running = running
-            wrapped = misjudged(self._judged_by(place), monitor, error, event)
+            wrapped = misjudged(self._property_at(place), monitor, error, event)
             wrapped.__cause__ = error
             self.fail(wrapped)
         finally:
             world.running = running
 
     def _sort_monitors(self) -> None:
-        """Find out who looks at what."""
+        """Index the monitors by the event types that they handle."""
         self._watching = [*self.monitors]
         kinds = [kinds_of(monitor) for monitor in self._watching]
         self._watchers = {kind: [(place, self._watching[place]) for place, seen in enumerate(kinds) if kind in seen] for kind in EVENTS}
         self._observers_by_names = {}
 
     def _observers(self, event: Observe) -> list[tuple[int, Monitor]]:
-        """Who looks at observations of these names."""
+        """Return the monitors that are interested in any name in this observation."""
         names = tuple(event.values)
         found = self._observers_by_names.get(names)
         if found is None:
@@ -126,14 +129,15 @@ class EventLog:
             self._observers_by_names[names] = found
         return found
 
-    def _judged_by(self, place: int) -> Property | None:
-        """Whose monitor it is, if it is a property's."""
+    def _property_at(self, place: int) -> Property | None:
+        """Return the property of the monitor at `place`, or None if it has none."""
         return self.properties[place] if place < len(self.properties) else None
 
     def fail(self, error: Exception) -> None:
-        """A fault or a property failed, which ends the run.
+        """End the run because a fault or a property raised `error`.
 
-        Within a slice the program that happens to run must neither see it nor be blamed for it: it is raised after the slice.
+        Outside a slice, raise the error at once.  Inside a slice, store it for the world to raise afterwards, so that the running program
+        neither sees it nor is blamed for it.
         """
         self.world.stopped = True
         if self.world.running is None:
@@ -141,17 +145,17 @@ class EventLog:
         self.failed = self.failed or error
 
     def next_index(self) -> int:
-        """The next place in the global order."""
+        """Allocate and return the next global index."""
         self.index += 1
         return self.index
 
     def traced(self, index: int, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> None:
-        """Append to the full trace, which must be on."""
+        """Append an event to the trace.  Tracing must be on."""
         assert self.trace is not None
         self.trace.append(TraceEvent(index, self.world.now, kind, host, cause, detail))
 
     def amend(self, index: int, more: Mapping[str, Value]) -> None:
-        """Add to what the full trace, which must be on, says of an event: a strike stands before what it did."""
+        """Add details to an earlier trace event, such as the outcome of a fault.  Tracing must be on."""
         assert self.trace is not None
         for place in range(len(self.trace) - 1, -1, -1):
             event = self.trace[place]
@@ -161,9 +165,9 @@ class EventLog:
                 return
 
     def emit(self, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> int:
-        """Record an incident."""
+        """Record an incident and return its index."""
         index = self.next_index()
-        # Texts of a crash hold paths and addresses, which differ where runs do not.
+        # Crash texts contain paths and addresses that vary between identical runs, so the digest omits them.
         shown = {key: value for key, value in detail.items() if key not in ("message", "traceback", "where")}
         self.note((7, self.world.now, kind, host, canonical(shown)))
         if self.trace is not None:
@@ -172,18 +176,18 @@ class EventLog:
         return index
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
-        """Record that something happened to a host or to the whole run; returns its index."""
+        """Record an incident of one host, or of the whole run if `host` is None.  Return its index."""
         return self.emit(kind, host, cause, detail)
 
     def escaped(self, machine: Machine, what: str, where: str) -> None:
-        """A program reached the real world, by this audit event and from this line; told of once per incarnation and place."""
+        """Record that a program reached the real system through audit event `what`, once per incarnation and source line."""
         place = machine.name, machine.incarnation, what, where
         if place not in self._escapes:
             self._escapes.add(place)
             self.emit("escape", machine.name, None, {"what": what, "where": where})
 
     def observed(self, machine: Machine, values: Mapping[str, Value]) -> None:
-        """A host told something of itself."""
+        """Record the values that a host passed to `host.observe`."""
         code = encode_observed(values, machine.name)
         index = self.next_index()
         self.note((8, self.world.now, machine.index, code))
@@ -192,7 +196,7 @@ class EventLog:
         self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
 
     def disk_operation(self, machine: Machine, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
-        """A disk operation takes effect, or fails with an error of that name."""
+        """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
         self.note((6, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
         if self.trace is not None:
@@ -209,14 +213,14 @@ class EventLog:
         return checksum
 
     def passed_killpoint(self, machine: Machine, name: str) -> None:
-        """A host stands at a kill point."""
+        """Record that a host reached a kill point."""
         index = self.next_index()
         self.note((9, self.world.now, machine.index, name))
         if self.trace is not None:
             self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.crossings[name]})
 
     def log(self, level: str, text: str) -> None:
-        """The running host printed or logged a line."""
+        """Record a line that the running host printed or logged."""
         running = self.world.running
         if running is not None and running.alive:
             index = self.next_index()

@@ -1,12 +1,10 @@
-"""What a fault is: one frozen struct per kind, which strikes a world.
+"""The base class of faults.  Each kind of fault is a frozen struct.
 
-A fault names the real event it models, has a `duration` (seconds) after which it ends by itself instead of a separate heal
-action, and does nothing, rather than fail, when it does not apply: killing a dead host is not an error.  So every subset of a
-schedule's actions is a valid schedule, which is what shrinking needs.
+A fault models a real event and ends by itself after its `duration`, so it needs no separate heal action.  A fault that does not apply, such
+as a kill of a dead host, does nothing.  Every subset of a schedule's actions is therefore a valid schedule, which shrinking relies on.
 
-The kinds that every scenario can use are in `sim/faults/__init__.py`; a scenario may bring its own by subclassing `Fault` (the kind's name
-in
-files and reports is the class name in kebab case).
+The built-in kinds are in `killpoint.faults`.  A scenario can add its own by subclassing `Fault`.  Files and reports name a kind by its
+class name in kebab case.
 """
 
 from __future__ import annotations
@@ -28,19 +26,25 @@ if TYPE_CHECKING:
 __all__ = ["ANY", "EFFECTS", "Fault", "FaultError", "FaultOutcome"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
-"""What a strike may have done."""
+"""The possible values of `FaultOutcome.effect`."""
 
 
 ANY = "any"
-"""As the host of a boundary: any host of the system.  As the target of a fault that waits there: the host that crosses it."""
+"""A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
 
 class FaultError(AuthorError):
-    """A kind of fault failed to be drawn, to strike or to end: says which, where, and of what."""
+    """A fault raised an error while it was drawn, injected or ended.  The message names the fault and the source line."""
 
 
 class FaultOutcome(msgspec.Struct, frozen=True):
-    """What a strike did: `effect` is `struck`, `nothing` or `over-budget`; `detail` is for people ("kept 3 of 7 sectors")."""
+    """The result of injecting a fault.
+
+    Attributes:
+        effect: `struck` if the fault took effect, `nothing` if it did not apply, or `over-budget`.
+        hosts: The affected hosts.
+        detail: Text for reports, such as "kept 3 of 7 sectors".
+    """
 
     effect: str
     hosts: tuple[str, ...] = ()
@@ -48,12 +52,16 @@ class FaultOutcome(msgspec.Struct, frozen=True):
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Base of all faults.  `duration` is in virtual seconds; 0 means for the rest of the run, up to the calm phase."""
+    """The base class of all faults.  Subclasses declare their parameters as fields and implement `strike`.
+
+    Attributes:
+        duration: How long the fault lasts, in virtual seconds.  With 0 it lasts until the recovery phase at the end of the run.
+    """
 
     registry: ClassVar[dict[str, type[Fault]]] = {}
 
     for_real: ClassVar[bool] = False
-    """Whether it can strike real processes too: then `strike` may use what `real/world.py` has of a world."""
+    """True if the fault also works on real processes.  Its `strike` may then use only the methods of `RealWorld`."""
 
     tags: ClassVar[Collection[str]] = ()
     """How nemeses use this kind.  `crash`: stops a host, which restarts when the fault ends.  `restart`: includes a restart among other
@@ -64,7 +72,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        if not cls.__name__.startswith("_"):  # what only other kinds are made from
+        if not cls.__name__.startswith("_"):  # private base classes are not kinds
             replaced = Fault.registry.get(cls.kind())
             if replaced is not None and replaced.__module__.startswith(f"{__package__}."):
                 effect = f"saved schedules with a {cls.kind()} fault will use it"
@@ -83,6 +91,10 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Draw a fault of this kind with a random duration and, if it has one, a random target.
 
         Override this to draw other parameters.
+
+        Args:
+            random: The source of all random choices.
+            cast: The scenario's hosts, roles and keys.
         """
         from .mix import duration_of, target_of  # noqa: PLC0415  # that module imports this one
 
@@ -98,14 +110,21 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @classmethod
     def kind(cls) -> str:
-        """The name of this kind in files and reports: `PowerLoss` is `power-loss`."""
+        """Return the name of this kind in files and reports, such as `power-loss` for `PowerLoss`."""
         return re.sub(r"(?<!^)(?=[A-Z])", "-", cls.__name__).lower()
 
     def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002  # the interface that every kind implements
-        """Take effect on the world, now."""
+        """Inject the fault now.  Use `world.end_later` to undo it after `duration`.
+
+        Args:
+            world: The world to change.
+
+        Returns:
+            Whether the fault took effect, and on which hosts.
+        """
         raise TypeError(f"{type(self).__name__} does not say how it strikes")
 
     def describe(self) -> str:
-        """The kind and its parameters on one line, without the duration."""
+        """Return the kind and its parameters on one line, without the duration."""
         fields = (f for f in self.__struct_fields__ if f != "duration")
         return " ".join([self.kind(), *(str(value) for f in fields if (value := getattr(self, f)) not in (None, ""))])

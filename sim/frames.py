@@ -1,7 +1,7 @@
-"""Which stack frames belong to a program, and not to what runs it.
+"""Distinguish the stack frames of user code from those of the simulator, trio and Python.
 
-Sentences about programs (where one crashed, where one spins) name the line of the program: `host.send` to an unknown name fails
-in `sim/net/network.py`, but its author wants to read where he called it.
+Error messages point to the user's line.  For example, `host.send` to an unknown name raises in `sim/net/network.py`, but the useful
+location is the call of `host.send`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
 @cache
 def is_program(filename: str) -> bool:
-    """True unless the file is part of the simulator, of trio, of its helper `outcome`, or of Python itself."""
+    """Return True unless the file belongs to the simulator, the real-process runner, trio, `outcome` or Python itself."""
     name = filename.replace("\\", "/")
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False
@@ -32,21 +32,21 @@ def is_program(filename: str) -> bool:
 
 
 def is_checker(filename: str) -> bool:
-    """True if the file is part of the properties and models that come with Killpoint."""
+    """Return True if the file belongs to Killpoint's built-in properties and specifications."""
     return filename.replace("\\", "/").startswith(_CHECKERS)
 
 
 def defined_at(function: object) -> str:
-    """`file:line in name` of where a function, or the function of a coroutine, is defined; empty if it is not Python's."""
+    """Return `file:line in name` for the definition of a function or coroutine, or "" if it has no Python source."""
     while callable(function) and not hasattr(function, "__code__") and hasattr(function, "func"):
-        function = function.func  # of functools.partial
+        function = function.func  # unwrap functools.partial
     unwrapped = inspect.unwrap(function) if callable(function) else function
     code = getattr(unwrapped, "__code__", None) or getattr(unwrapped, "cr_code", None)
     return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
 
 
 def authored(error: BaseException) -> traceback.FrameSummary | None:
-    """The innermost frame of an exception that the scenario's author wrote: neither a checker of ours nor what runs programs."""
+    """Return the innermost user frame of an exception.  Fall back to a built-in checker's frame, then to the innermost frame."""
     frames: list[traceback.FrameSummary] = list(traceback.extract_tb(error.__traceback__))
     programs = [frame for frame in frames if is_program(frame.filename)]
     own = [frame for frame in programs if not is_checker(frame.filename)]
@@ -54,12 +54,12 @@ def authored(error: BaseException) -> traceback.FrameSummary | None:
 
 
 def awaited(coroutine: object) -> object:
-    """What a suspended coroutine or generator waits for, or None."""
+    """Return the object that a suspended coroutine or generator is awaiting, or None."""
     return getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
 
 
 def chain(coroutine: Any) -> list[Any]:
-    """A suspended coroutine, what it awaits, and so on: all that can be closed, the outermost first."""
+    """Return a suspended coroutine and the chain of closable objects that it awaits, outermost first."""
     found = []
     while hasattr(coroutine, "close"):
         found.append(coroutine)
@@ -68,7 +68,7 @@ def chain(coroutine: Any) -> list[Any]:
 
 
 def innermost(coroutine: object) -> str:
-    """Where a suspended coroutine stands: its program's deepest frame."""
+    """Return `file:line in name` for the deepest user frame of a suspended coroutine."""
     place = "nowhere"
     while coroutine is not None:
         frame: FrameType | None = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)

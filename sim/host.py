@@ -1,19 +1,14 @@
-"""What a node program sees of the world: the Host protocol.
+"""The `Host` protocol, through which a node program uses the network and its disk.
 
-A node is an ordinary trio program, `async def main(host: Host) -> None`.  It uses trio for time and tasks (`trio.sleep`,
-nurseries, cancel scopes) and its host for everything that crosses the machine's edge: messages, the disk, identity, entropy.
-After a kill the program is begun again from the top, with what its disk kept.
+A node is an ordinary trio program, `async def main(host: Host) -> None`.  It uses trio for time and tasks, and `host` for messages, files,
+its identity and random numbers.  After a kill the program restarts from the top and finds only its disk.  The simulator and the
+real-process runner both implement this protocol.
 
-Nothing here is specific to the simulator: a run on real processes can implement the same protocol.
-
-Three things are worth knowing:
-
-- **Sending never blocks and never fails**, like a datagram: the message may be lost, delayed, duplicated, reordered.
-- **Every disk operation is a checkpoint**; what was written is durable only after `fsync`, a new, renamed or removed name only
-  after `fsync_directory`.
-- **A kill stops the program where it stands**: no `finally`, no `except`.  At an awaited boundary (a disk operation, a kill
-  point) it stops exactly there; at a `send` the rest of the task's step, up to its next `await`, runs as a ghost whose every
-  effect is discarded.
+- **Sending never blocks and never fails.**  Like a datagram, a message may be lost, delayed, duplicated or reordered.
+- **Every disk operation is a trio checkpoint.**  Data is durable only after `fsync`.  A new, renamed or removed name is durable only after
+  `fsync_directory`.
+- **A kill runs no `finally` or `except` block.**  At a disk operation or a kill point the program stops exactly there.  At a `send`, the
+  task runs on to its next `await`, but all its effects are discarded.
 """
 
 from __future__ import annotations
@@ -28,7 +23,7 @@ __all__ = ["Disk", "Host", "Message", "Program"]
 
 
 class Message(Protocol):
-    """A message as its receiver sees it."""
+    """A received message."""
 
     @property
     def sender(self) -> str:
@@ -37,26 +32,26 @@ class Message(Protocol):
 
     @property
     def body(self) -> Value:
-        """What was sent."""
+        """The value that was sent."""
         ...
 
     def reply(self, body: Value) -> None:
-        """Answer a `request`; for a message that was sent plainly, send `body` back to its sender."""
+        """Send `body` as the reply to a `request`.  If the message came from `send`, send `body` back as a plain message."""
         ...
 
 
 class Disk(Protocol):
-    """A host's disk: files of bytes, named by `/`-separated paths; directories exist as soon as a file is in them.
+    """A host's disk.  Files hold bytes and are named by `/`-separated paths.  A directory exists as soon as it holds a file.
 
-    Raises, in all operations on a file that is not there: FileNotFoundError.
+    Operations that need an existing file raise FileNotFoundError if it is missing.
     """
 
     async def read(self, path: str) -> bytes:
-        """The whole content of a file."""
+        """Return the whole content of a file."""
         ...
 
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
-        """Overwrite from `offset` (bytes) on, extending the file as needed and creating it if it does not exist."""
+        """Write `data` at byte `offset`, creating or extending the file as needed."""
         ...
 
     async def append(self, path: str, data: bytes) -> None:
@@ -68,32 +63,32 @@ class Disk(Protocol):
         ...
 
     async def fsync(self, path: str) -> None:
-        """Make the file's content durable; not its name (see `fsync_directory`)."""
+        """Make the file's content durable.  Its name needs `fsync_directory`."""
         ...
 
     async def fsync_directory(self, path: str = "") -> None:
-        """Make the names in a directory durable: files created, renamed or removed in it."""
+        """Make the creations, renames and removals in a directory durable."""
         ...
 
     async def rename(self, source: str, target: str) -> None:
-        """Atomically give the file another name, replacing what had it."""
+        """Rename `source` to `target` atomically, replacing any existing `target`."""
         ...
 
     async def remove(self, path: str) -> None:
-        """Remove the name."""
+        """Remove a file."""
         ...
 
     async def exists(self, path: str) -> bool:
-        """True if the name exists."""
+        """Return True if the file exists."""
         ...
 
     async def list(self, path: str = "") -> Sequence[str]:
-        """The names in a directory, sorted; empty if there is none."""
+        """Return the sorted names in a directory.  A missing directory is empty."""
         ...
 
 
 class Host(Protocol):
-    """One machine of the cluster, as its program sees it.  Dead handles of a killed program do nothing."""
+    """One machine of the cluster, as its program sees it.  After a kill, calls on the old `Host` object have no effect."""
 
     @property
     def name(self) -> str:
@@ -107,58 +102,74 @@ class Host(Protocol):
 
     @property
     def incarnation(self) -> int:
-        """1 at first, one more after every restart."""
+        """The number of times that the program has started on this host, beginning at 1."""
         ...
 
     @property
     def disk(self) -> Disk:
-        """This host's disk, which survives it."""
+        """This host's disk, which survives kills and restarts."""
         ...
 
     @property
     def random(self) -> Random:
-        """Entropy of this incarnation: same seed, same numbers."""
+        """This host's random generator.  The same schedule gives the same numbers."""
         ...
 
     @property
     def settings(self) -> dict[str, Value]:
-        """The scenario's parameters of this run."""
+        """The values of the scenario's settings in this run."""
         ...
 
     @property
     def memory_limit(self) -> int | None:
-        """Bytes that this host's programs may use now; None if there is no limit.
+        """The bytes of memory that this host's programs may use now, or None if there is no limit.
 
-        Nothing enforces it: a service that keeps an account of what its requests take refuses new ones beyond the limit.  It may
-        change at any moment, so look at it for every request.
+        The limit is not enforced.  A service that tracks its memory use can reject requests that would exceed it.  The limit can change at
+        any moment, so read it for every request.
         """
         ...
 
     def send(self, to: str, body: Value) -> None:
-        """Send a message.  Returns at once; whether and when it arrives is up to the network.
+        """Send a message without waiting.  The network may lose, delay or duplicate it.
+
+        Args:
+            to: The name of the receiving host.
+            body: An immutable value, such as a tuple or a frozen dataclass.
 
         Raises:
-            UnknownHost: there is no host of that name.
-            TypeError: `body` is not an immutable value.
+            UnknownHost: There is no host of that name.
+            TypeError: `body` is mutable.
         """
         ...
 
     async def receive(self) -> Message:
-        """The next message that was sent to this host plainly or by `request`; replies go to their requests."""
+        """Wait for the next message or request and return it.  Replies go to `request` instead."""
         ...
 
     async def request(self, to: str, body: Value, *, timeout: float) -> Value:
-        """Send a request and wait for its reply, at most `timeout` seconds.
+        """Send a request and wait for its reply.
 
-        A request is a message: it may be delivered twice, and be carried out twice unless the receiver knows it again.
+        The network may deliver a request twice, so the receiver must detect duplicates if that matters.
+
+        Args:
+            to: The name of the receiving host.
+            body: An immutable value.
+            timeout: The longest wait, in seconds.
+
+        Returns:
+            The body of the reply.
 
         Raises:
-            trio.TooSlowError: no reply came in time; the request may have been carried out.
+            trio.TooSlowError: No reply arrived in time.  The receiver may still have executed the request.
         """
         ...
 
     def observe(self, **values: Value) -> None:
-        """Tell the world something of this host: role, term, phase, state_hash, or anything a property looks at."""
+        """Publish values of this host's state for properties and faults to use.
+
+        Args:
+            **values: Immutable values, such as `role`, `term`, `phase` or `state_hash`.
+        """
         ...
 
     def sometimes(self, name: str, condition: object = True) -> None:
@@ -169,7 +180,7 @@ class Host(Protocol):
         ...
 
     async def killpoint(self, name: str) -> None:
-        """A named place at which the host may be killed; costs nothing otherwise and is not a checkpoint."""
+        """Mark a named injection point, at which a fault may kill the host.  This is not a trio checkpoint."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""Letting faults strike and end.  They are code of the scenario's author too: what goes wrong in them is told in one sentence."""
+"""Inject and end faults.  A fault can be user code, so its exceptions are reported as a one-line `FaultError`."""
 
 from __future__ import annotations
 
@@ -19,47 +19,47 @@ __all__ = ["end", "lasting", "outcome", "strike"]
 
 
 def strike(fault: Fault, number: int, world: World) -> FaultOutcome:
-    """Let the fault of the `number`-th action take effect; what it did.
+    """Inject the fault of action `number` and return its outcome.
 
     Raises:
-        FaultError: its author's code raised, or did not say what it did.
+        FaultError: The fault raised an exception or did not return a valid `FaultOutcome`.
     """
     try:
         result: object = fault.strike(world)
-    except AuthorError:  # of a property, which saw what the fault did
+    except AuthorError:  # raised by a property that saw the fault's effect
         raise
     except Exception as error:
-        raise FaultError(f"{_named(fault, number, world)} failed to strike: {told(error)}") from error
+        raise FaultError(f"{_describe_action(fault, number, world)} failed to strike: {told(error)}") from error
     if not isinstance(result, FaultOutcome) or result.effect not in EFFECTS or not set(result.hosts) <= set(world.machines):
         needed = f"it must return a FaultOutcome, with one of {', '.join(EFFECTS)} as its effect and names of hosts"
-        raise FaultError(f"{_named(fault, number, world)} returned {result!r}{at(defined_at(fault.strike))}: {needed}")
+        raise FaultError(f"{_describe_action(fault, number, world)} returned {result!r}{at(defined_at(fault.strike))}: {needed}")
     return result
 
 
-def _named(fault: Fault, number: int, world: World) -> str:
+def _describe_action(fault: Fault, number: int, world: World) -> str:
     return f"the fault {fault.describe()} (action {number + 1}, at {world.now:.6f} s)"
 
 
 def outcome(result: FaultOutcome) -> dict[str, Value]:
-    """What a trace says of what became of a fault, once that is known."""
+    """Return the trace details for the outcome of a fault."""
     return {"effect": result.effect} | ({"why": result.detail} if result.effect != "struck" and result.detail else {})
 
 
 def lasting(world: World) -> bool:
-    """Whether something is left for the calm phase to end: a fault that lasts, a host that is down or paused, a link that is cut."""
+    """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())
 
 
 def end(fault: Fault | None, how: Callable[[], None], world: World) -> None:
-    """Let a fault end; None is one that no action stands for.
+    """End a fault by calling `how`.  `fault` is None if it did not come from an action of the schedule.
 
     Raises:
-        FaultError: its author's code raised.
+        FaultError: `how` raised an exception.
     """
     try:
         how()
-    except AuthorError:  # of a property, which saw what ended
+    except AuthorError:  # raised by a property that saw the fault end
         raise
     except Exception as error:
         which = f"the fault {fault.describe()}" if fault is not None else "a fault"

@@ -1,11 +1,11 @@
-"""A simulated machine, and the handles by which its program touches the world.
+"""A simulated machine, and the handles through which its program uses the network and the disk.
 
-`Machine` is what survives a kill: name, disk, counters of boundaries, what was last observed.  Each incarnation of its program gets
-fresh handles (`SimHost`, `SimDisk`), which know whether they are still the living ones.  After a kill the old handles are **fenced**:
-whatever still holds them (the rest of a task's step, a `finally` that runs when frames are freed) can touch nothing.
+`Machine` holds the state that survives a kill, such as the name, the disk and the boundary counters.  Each incarnation of its program gets
+new handles (`SimHost`, `SimDisk`).  After a kill the old handles are **fenced**: they have no effect, even if the rest of a task's step or
+a `finally` block still uses them.
 
-Boundaries are crossed here: every send, delivery, disk operation and kill point counts one, *before* it takes effect, and asks the
-world whether an action was waiting for it.
+Every send, delivery, disk operation and kill point is a **boundary**, a point at which a fault can be injected.  A boundary is counted, and
+armed faults are checked, before the operation takes effect.
 """
 
 from __future__ import annotations
@@ -57,13 +57,13 @@ class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
 
 
 class Machine:
-    """One machine of the world.  `role` is "system", "client" or "outsider", or one of those in `membership.py`."""
+    """One machine of the world.  `role` is "system", "client", "outsider", "spare" or "removed"."""
 
     __slots__ = (
         *("__dict__", "__weakref__", "armed", "bound", "clock", "deliveries", "engine", "handle", "index", "name", "paused"),
         *("send_ordinals", "send_time", "sends", "slow", "wake_at", "wake_ticket", "world"),
     )
-    """What every message needs stands here, since that is quicker; the rest is in the dictionary."""
+    """Attributes that every message reads are slots, for speed."""
 
     def __init__(self, world: World, name: str, index: int, role: str, program: Callable[[SimHost], Awaitable[None]]) -> None:
         self.world = world
@@ -72,12 +72,12 @@ class Machine:
         self.role = role
         self.program = program
         self.version = ""
-        self.began = 0.0  # when its present program did, by its own wall clock
+        self.began = 0.0  # when the current incarnation started, by its own wall clock
         self.handle_type: type[SimHost] = SimHost
         self.disk: DiskImage = DiskImage(world.persistence)
         self.disk_troubles = DiskTroubles()
-        self.spoiled = False  # whether a fault has taken from the disk what was, or seemed, durable
-        self.slow = 0.0  # seconds that it stands still after each slice
+        self.spoiled = False  # whether a fault has destroyed data that was, or seemed, durable
+        self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self)
         self.last_uuid = 0
@@ -96,10 +96,10 @@ class Machine:
         self.crossings: dict[str, int] = {}
         self.armed: dict[str, list[Armed]] = {}
         self.wake_at = inf
-        self.bound = -inf  # by its own clock: nothing that it waits for is due earlier, and its wake-up is planned for then
+        self.bound = -inf  # a lower bound on its next deadline, by its own clock
         self.wake_ticket = 0
         self.sends = 0
-        self.addressee = ""  # of the last message, if anything waits for this machine at a boundary
+        self.addressee = ""  # the receiver of the last message, tracked only while a fault is armed
         self.deliveries = 0
         self.disk_begun = 0
         self.disk_operations = 0
@@ -109,7 +109,7 @@ class Machine:
 
     @cached_property
     def entropy(self) -> Entropy:
-        """What its programs draw.  Many never do, and making a generator takes a while."""
+        """The machine's random generator.  It is created on first use, because seeding is slow."""
         return Entropy(self.world, self.name)
 
     @property
@@ -117,10 +117,10 @@ class Machine:
         """True while a program runs here, paused or not."""
         return self.handle is not None
 
-    coming_up = False  # of real processes, while they load their programs
+    coming_up = False  # only real processes take time to load their program
 
     def boot(self) -> None:
-        """Begin a new incarnation of the program; it runs at the machine's next slice."""
+        """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
         self.batches = 0
         self.bound = -inf
@@ -135,7 +135,7 @@ class Machine:
                 raise TypeError(f"the program of {self.name}, {self.program!r}, must be an `async def`")
             await running
 
-        # Each coroutine around another one costs a little whenever that goes on.
+        # Avoid the wrapper where possible: each nested coroutine slows every resumption.
         main = partial(self.program, handle) if inspect.iscoroutinefunction(self.program) else other
         self.clock.begin(switched_on=not self.powered)
         self.powered = True
@@ -143,34 +143,34 @@ class Machine:
         self.engine.equip(self.sockets)
 
     def forget(self) -> None:
-        """Let go of everything that its programs have made; the world is over."""
+        """Drop all objects that the machine's programs created.  Call this only after the run."""
         self.handle = self.files = self.loggers = self.signals = self.stack = None
         self.held.clear()
         self.armed.clear()
 
     def dissolve(self) -> None:
-        """Hold neither itself nor its world; see `World.dissolve`."""
+        """Break the reference cycles to itself and its world.  See `World.dissolve`."""
         self.world = proxy(self.world)
         self.clock._machine = proxy(self)
         self.sockets = {}
         vars(self).pop("entropy", None)
 
     def kernel(self) -> Stack:
-        """The network part of its operating system, from the first moment that it is needed."""
+        """Return the machine's network stack, creating it on first use."""
         if self.stack is None:
             self.stack = Stack(self)
         return self.stack
 
     def install(self, program: Callable[[SimHost], Awaitable[None]], version: str) -> None:
-        """What it begins next is another program."""
+        """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
 
     def arm(self, armed: Armed) -> None:
-        """Let an action wait for a boundary of this machine."""
+        """Register a fault that waits for a boundary of this machine."""
         self.armed.setdefault(armed.event, []).append(armed)
 
     def disarm(self, armed: Armed) -> None:
-        """Let it wait no more, if it does."""
+        """Unregister a waiting fault, if it is registered."""
         waiting = self.armed.get(armed.event, [])
         if armed in waiting:
             waiting.remove(armed)
@@ -183,7 +183,7 @@ class Machine:
 
 
 class Delivery(msgspec.Struct):
-    """A message on its way and, once delivered, what `receive` returns."""
+    """A message in flight.  `receive` returns the same object after delivery."""
 
     sender: str
     to: str
@@ -195,7 +195,7 @@ class Delivery(msgspec.Struct):
     receiver: SimHost | None = None
 
     def reply(self, body: Value) -> None:
-        """Answer a request; a plain message is answered plainly."""
+        """Reply to a request, or answer a plain message with a plain message."""
         receiver = self.receiver
         if receiver is None:
             raise RuntimeError(f"a message to {self.to} cannot be answered before it was delivered")
@@ -209,7 +209,7 @@ class Delivery(msgspec.Struct):
 
 
 async def _never() -> None:
-    """Stop here for ever: what a dead program does."""
+    """Block a killed program's task forever."""
     await wait_task_rescheduled(lambda _: Abort.FAILED)
 
 
@@ -229,7 +229,7 @@ class SimHost:
         self.peers = tuple(name for name in machine.world.members if name != machine.name)
         self.disk: SimDisk = SimDisk(self, machine)
         self._inbox: deque[Delivery] = deque()
-        self._first = Parking()  # of the task that has waited longest; `_waiting` are the others, in order
+        self._first = Parking()  # the task that has waited longest; `_waiting` holds the others in order
         self._waiting: deque[Task] = deque()
         self._replies: dict[int, Awaited] = {}
         self._unused: list[Awaited] = []
@@ -237,7 +237,7 @@ class SimHost:
 
     @property
     def random(self) -> Random:
-        """Entropy of this host: the machine's own, so that a later incarnation never draws what an earlier one drew."""
+        """The machine's random generator.  Incarnations share it, so a restart does not repeat earlier numbers."""
         return self._machine.entropy
 
     @property
@@ -271,10 +271,10 @@ class SimHost:
         machine.world.network.send(machine, to, body, form, request)
 
     send = transmit
-    """A plain message; see the Host protocol.  Under both names, since a call within a call is a twentieth of what a message costs."""
+    """Send a plain message.  This is an alias, because a wrapper call would add 5% to the cost of a message."""
 
     async def receive(self) -> Delivery:
-        """The next message; see the Host protocol."""
+        """Wait for the next message; see the Host protocol."""
         if self._inbox and self._machine.handle is self:
             await checkpoint()
             if self._inbox:
@@ -289,10 +289,10 @@ class SimHost:
             waiting.remove(task)
             return Abort.SUCCEEDED
 
-        return await wait_task_rescheduled(abort)  # type: ignore[no-any-return]  # the same
+        return await wait_task_rescheduled(abort)  # type: ignore[no-any-return]  # as above
 
     def arrive(self, message: Delivery) -> bool:
-        """A message came in.  True if some task of the host was waiting for it."""
+        """Deliver a message to this incarnation.  Return True if a task was waiting for it."""
         message.receiver = self
         engine = self._machine.engine
         assert engine is not None
@@ -313,7 +313,7 @@ class SimHost:
     async def request(self, to: str, body: Value, *, timeout: float) -> Value:
         """Send and wait for the reply; see the Host protocol."""
         if not 0.0 < timeout < inf:
-            with trio.fail_after(timeout):  # which also says what is wrong with it
+            with trio.fail_after(timeout):  # trio validates the timeout
                 return await self.request(to, body, timeout=ENDLESS)
         engine, unused = self._machine.engine, self._unused
         assert engine is not None
@@ -327,13 +327,13 @@ class SimHost:
             return await reply
         finally:
             self._replies.pop(number, None)
-            reply.deadline = inf  # which silences it
+            reply.deadline = inf  # disables its timer
             unused.append(reply)
 
-    # -- telling the world ------------------------------------------------------------------------
+    # -- observations and kill points -------------------------------------------------------------
 
     def observe(self, **values: Value) -> None:
-        """Tell the world something of this host; see the Host protocol."""
+        """Publish values of this host's state; see the Host protocol."""
         machine = self._machine
         if machine.handle is self:
             machine.world.event_log.observed(machine, values)
@@ -348,7 +348,7 @@ class SimHost:
             conditions[name] = bool(condition) or conditions.get(name, False)
 
     async def killpoint(self, name: str) -> None:
-        """A place at which an action may strike; see the Host protocol."""
+        """Pass a named injection point; see the Host protocol."""
         machine = self._machine
         if machine.handle is self:
             machine.count(name)
@@ -356,7 +356,7 @@ class SimHost:
             if machine.armed:
                 machine.world.targeting.cross(machine, name)
                 if machine.paused:
-                    await cancel_shielded_checkpoint()  # stops here, and goes on when the machine does
+                    await cancel_shielded_checkpoint()  # the task waits here until the machine resumes
         if machine.handle is not self:
             await _never()
 
@@ -367,7 +367,7 @@ class SimHost:
 class SimDisk:
     """The Disk protocol over a machine's disk image, for one incarnation.
 
-    Each operation is a checkpoint, then a boundary, then takes effect: one that was cancelled did not happen.
+    Each operation passes a checkpoint, then a boundary, and then takes effect.  A cancelled operation therefore has no effect.
     """
 
     __slots__ = ("_host", "_image", "_machine")
@@ -378,12 +378,14 @@ class SimDisk:
         self._image = machine.disk
 
     async def _cross(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
-        """Take the operation's time, count the boundary; returns only if the host still lives, with how much of `data` has room."""
+        """Wait for the operation's latency and pass its boundary.  Return how many bytes of `data` fit.  Never return if the host is
+        killed.
+        """
         machine, host = self._machine, self._host
         if machine.handle is host:
             latency = self.latency()
             if latency > 0.0:
-                await self._take(latency)
+                await self._sleep(latency)
             else:
                 await checkpoint()
         self._boundary(operation)
@@ -394,13 +396,13 @@ class SimDisk:
         return self._attempt(operation, path, data, offset)
 
     def latency(self) -> float:
-        """How long the next operation takes, in seconds."""
+        """Draw the latency of the next operation, in seconds."""
         machine = self._machine
         machine.disk_begun += 1
         return machine.world.noise.disk(machine.name, machine.disk_begun) + machine.disk_troubles.slow
 
-    async def _take(self, seconds: float) -> None:
-        """Let so many seconds of the host pass, as `trio.sleep` does."""
+    async def _sleep(self, seconds: float) -> None:
+        """Sleep for `seconds` by the host's clock, like `trio.sleep`."""
         engine, task = self._machine.engine, current_task()
         assert engine is not None
         bell = engine.bell(seconds, lambda: engine.reschedule(task, Given(None)))
@@ -480,27 +482,27 @@ class SimDisk:
 
     @property
     def astray(self) -> int:
-        """How many bytes too far writes go."""
+        """The offset in bytes that a misdirected-write fault adds to each write."""
         return self._machine.disk_troubles.astray
 
     @property
     def lies(self) -> bool:
-        """True while what is synced is not made durable."""
+        """True while a fault makes `fsync` succeed without syncing."""
         return self._machine.disk_troubles.lies
 
     async def read(self, path: str) -> bytes:
-        """The whole content."""
+        """Return the whole content of a file."""
         await self._cross("read", path)
         return self._image.read(path)
 
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
-        """Overwrite from `offset` on."""
+        """Write `data` at `offset`."""
         fits = await self._cross("write", path, data, offset)
         self._image.write(path, offset + self.astray, data[:fits])
         self._all_written(path, data, fits)
 
     async def append(self, path: str, data: bytes) -> None:
-        """Write at the end."""
+        """Write `data` at the end of a file."""
         fits = await self._cross("append", path, data)
         end = self._image.size(path) + self.astray if self.astray and self._image.exists(path) else None
         self._image.write(path, end, data[:fits])
@@ -512,7 +514,7 @@ class SimDisk:
             raise OSError(ENOSPC, os.strerror(ENOSPC), path)
 
     async def truncate(self, path: str, size: int) -> None:
-        """Cut or extend."""
+        """Cut or extend a file to `size` bytes."""
         await self._cross("truncate", path, offset=size)
         self._image.truncate(path, size)
 
@@ -529,21 +531,21 @@ class SimDisk:
             self._image.fsync_directory(path)
 
     async def rename(self, source: str, target: str) -> None:
-        """Atomically rename."""
+        """Rename a file atomically."""
         await self._cross("rename", f"{source} -> {target}")
         self._image.rename(source, target)
 
     async def remove(self, path: str) -> None:
-        """Remove the name."""
+        """Remove a file."""
         await self._cross("remove", path)
         self._image.remove(path)
 
     async def exists(self, path: str) -> bool:
-        """True if there is such a file."""
+        """Return True if the file exists."""
         await self._cross("exists", path)
         return self._image.exists(path)
 
     async def list(self, path: str = "") -> Sequence[str]:
-        """The names in a directory, sorted."""
+        """Return the sorted names in a directory."""
         await self._cross("list", path)
         return self._image.list(path)

@@ -1,9 +1,10 @@
-"""Who belongs to the system, and which program they run: what changes when a cluster is reconfigured or upgraded.
+"""Changes to the set of system hosts and to the programs that they run.
 
-A scenario's `spares` are machines that are there and do not run until they are added.  What is added is one of the system's hosts from then
-on, to faults and to the budget; what is removed counts as impaired to the end, since the others go on without it, and is never begun
-again.  A program is told of its peers when it begins, as by a file of configuration that was changed meanwhile: those that run go on with
-what they were told.  What else a system needs to be told (a command of its protocol) is said by `Scenario.added` and `Scenario.removed`.
+A scenario's `spares` are machines that do not run until a fault adds them.  An added spare counts as a system host for faults and for the
+budget.  A removed host never restarts and counts as impaired for the rest of the run.
+
+A program learns its peers when it starts, as if from a configuration file.  Running programs keep their old list.  A scenario that must
+announce a change through its own protocol does so in `Scenario.added` and `Scenario.removed`.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ SPARE, REMOVED = "spare", "removed"
 
 
 class Member(Target, Protocol):
-    """A machine, as far as belonging goes."""
+    """The attributes of a machine that membership changes need."""
 
     def install(self, program: Callable[[Any], Any], version: str) -> None:
-        """What it begins next is another version."""
+        """Set the program that the next incarnation runs."""
         ...
 
 
@@ -56,12 +57,12 @@ class Roster(Generic[_Machine]):
         return tuple(name for name in self.owner.system if self.owner.machines[name].role != REMOVED)
 
     def spare(self, name: str = "") -> _Machine | None:
-        """A machine that was not added yet, by name or the first; None if there is none."""
+        """Return the unused spare called `name`, or the first unused spare if `name` is empty.  Return None if there is none."""
         spares = [machine for machine in self.owner.machines.values() if machine.role == SPARE]
         return next((machine for machine in spares if not name or machine.name == name), None)
 
     def add(self, machine: _Machine, cause: int | None = None) -> None:
-        """A spare machine joins the system."""
+        """Add a spare machine to the system and start it."""
         machine.role = "system"
         self.owner.system = (*self.owner.system, machine.name)
         self.owner.incident("add", machine.name, cause)
@@ -70,7 +71,7 @@ class Roster(Generic[_Machine]):
             self.owner.scenario.added(self._as_world(), machine.name)
 
     def remove(self, machine: _Machine, cause: int | None = None) -> None:
-        """A machine leaves the system for good, disk and all."""
+        """Kill a machine and remove it from the system permanently."""
         self.owner.kill(machine, cause=cause)
         machine.role = REMOVED
         self.owner.incident("remove", machine.name, cause)
@@ -78,7 +79,7 @@ class Roster(Generic[_Machine]):
             self.owner.scenario.removed(self._as_world(), machine.name)
 
     def install(self, machine: _Machine, version: str) -> None:
-        """What a machine begins next is the program of another version of the scenario; of the first for an empty name."""
+        """Select the scenario version that a machine runs at its next start.  An empty `version` selects the original program."""
         scenario = self.owner.scenario
         assert scenario is not None
         programs = scenario.versions[version] if version else {**scenario.hosts, **scenario.spares}
@@ -86,11 +87,11 @@ class Roster(Generic[_Machine]):
             machine.install(programs[machine.name], version)
 
     def compromise(self, key: str) -> tuple[str, ...]:
-        """A key was stolen; the scenario knows who profits."""
+        """Call `Scenario.compromise` for a stolen key and return the affected hosts."""
         return self.owner.scenario.compromise(self._as_world(), key) if self.owner.scenario is not None else ()
 
     def notice(self, key: str) -> None:
-        """The theft was noticed; the scenario knows what is done about it."""
+        """Call `Scenario.notice` to report that the theft of a key was detected."""
         if self.owner.scenario is not None:
             self.owner.scenario.notice(self._as_world(), key)
 

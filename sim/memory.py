@@ -1,4 +1,4 @@
-"""How much memory a machine's programs may use: the smallest of the limits that are in force."""
+"""Memory limits that faults impose on a machine.  The smallest active limit applies."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ __all__ = ["MemoryLimits"]
 
 
 class MemoryLimits:
-    """The limits of one machine, in bytes; false while there is none.  `changed` is called after every change."""
+    """The active memory limits of one machine, in bytes.  The object is false if there are none.  Each change calls `changed`."""
 
     __slots__ = ("_changed", "_limits")
 
@@ -21,15 +21,15 @@ class MemoryLimits:
 
     @property
     def smallest(self) -> int | None:
-        """What the programs may use now; None if there is no limit."""
+        """The limit that applies now, or None."""
         return min(self._limits, default=None)
 
     def add(self, limit: int) -> None:
-        """One more."""
+        """Activate a limit."""
         self._limits.append(limit)
         self._changed()
 
     def remove(self, limit: int) -> None:
-        """One less."""
+        """Deactivate a limit."""
         self._limits.remove(limit)
         self._changed()

@@ -1,6 +1,6 @@
-"""Mixes: how a generator draws faults.
+"""Fault mixes, which tell the schedule generator how to draw faults.
 
-A mix is a tuple of named ways of drawing, joined with `|`; each name is one kind that a schedule may switch off.
+A mix is a tuple of (name, draw function) pairs.  Join mixes with `|`.  The generator may disable each name separately for a schedule.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from .user_errors import at, told
 __all__ = ["AT_ONCE", "Cast", "Draw", "FaultMix", "downtime_of", "drawn", "duration_of", "target_of"]
 
 AT_ONCE = 0.0005
-"""Seconds that a host is down when a supervisor restarts it at once: less than a message takes."""
+"""The downtime of a host that a supervisor restarts immediately, in seconds.  It is shorter than a message's latency."""
 
 
 class Cast(msgspec.Struct, frozen=True):
-    """Who can be struck: the system's hosts in order, roles that they observe, keys that can be stolen, versions, spares, outsiders."""
+    """The names in a scenario that faults can target: system hosts, roles, keys, versions, spares and external hosts."""
 
     hosts: tuple[str, ...]
     roles: tuple[str, ...] = ()
@@ -33,14 +33,14 @@ class Cast(msgspec.Struct, frozen=True):
 
 
 Draw: TypeAlias = Callable[[Random, Cast], Fault]
-"""Draws one fault of a kind."""
+"""A function that draws one fault."""
 
 
 def drawn(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
-    """One fault of a kind of a mix.
+    """Draw one fault from an entry of a mix.
 
     Raises:
-        FaultError: its author's code raised, or made something else.
+        FaultError: The draw function raised an exception or did not return a `Fault`.
     """
     name, draw = kind
     try:
@@ -54,7 +54,7 @@ def drawn(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
 
 
 class FaultMix(tuple[tuple[str, Draw], ...]):
-    """Named ways of drawing faults; each is one kind that a schedule may switch off."""
+    """A tuple of (kind name, draw function) pairs.  Join mixes with `|`, as in `kills() | partitions()`."""
 
     __slots__ = ()
 
@@ -62,13 +62,13 @@ class FaultMix(tuple[tuple[str, Draw], ...]):
         return FaultMix((*self, *other))
 
     def names(self) -> Iterator[str]:
-        """The kinds, in order."""
+        """Yield the kind names in order."""
         return (name for name, _ in self)
 
-    if not TYPE_CHECKING:  # which knows what a mix has
+    if not TYPE_CHECKING:  # hidden, so that type checkers still report unknown attributes
 
         def __getattr__(self, name: str) -> object:
-            """`faults = faults.kills()` in a scenario's body hides the module from the lines below it, such as a list of drills."""
+            """Explain a common mistake: after `faults = faults.kills()` in a class body, `faults` is the mix and not the module."""
             raise AttributeError(
                 f"a mix of faults has no {name!r}: below `faults = ...` in a class body, `faults` is that mix and not the module; "
                 f"write what needs `faults.{name}` above that line"
@@ -76,17 +76,17 @@ class FaultMix(tuple[tuple[str, Draw], ...]):
 
 
 def target_of(random: Random, cast: Cast) -> str:
-    """Roles more often than hosts, the first role most: interesting moments happen where the leader is."""
+    """Draw a target.  Prefer roles to host names, and the first role most, because faults at the leader find most bugs."""
     if cast.roles and random.random() < 0.6:
         return cast.roles[0] if random.random() < 0.6 else random.choice(cast.roles)
     return random.choice(cast.hosts)
 
 
 def duration_of(random: Random, *, least: float = 0.02, most: float = 2.0) -> float:
-    """Log-uniform seconds, rounded to milliseconds."""
+    """Draw a log-uniform duration in seconds, rounded to milliseconds."""
     return round(float(least * (most / least) ** random.random()), 3)
 
 
 def downtime_of(random: Random) -> float:
-    """As `duration_of`; every fourth comes back at once, as under a supervisor, while messages to it are still under way."""
+    """Draw a downtime like `duration_of`.  One in four is an immediate restart, while messages to the host are still in flight."""
     return AT_ONCE if random.random() < 0.25 else duration_of(random)

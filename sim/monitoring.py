@@ -1,7 +1,7 @@
-"""Properties are code of the scenario's author, and may fail: what goes wrong in them is told in one sentence, with his line.
+"""Run the monitors of properties and report errors in them.
 
-A monitor that raises has said nothing about the system, so it is neither a violation nor a crash of a host: the run ends with a
-`PropertyError`, which says which property, where in its author's code, why, and what it was looking at.
+A property is user code and may raise.  That is neither a violation nor a host crash.  The run ends with a `PropertyError` that names the
+property, the user's source line, the cause and the event being checked.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ __all__ = ["PropertyError", "Undecided", "checked", "finished", "interrupted", "
 
 
 class PropertyError(AuthorError):
-    """A property or specification that failed to judge a run: says which, where, and of what."""
+    """A property or specification raised an error or returned an invalid result while checking a run."""
 
 
 def started(prop: Property) -> Monitor:
-    """A property's monitor.
+    """Start a property and return its monitor.
 
     Raises:
-        PropertyError: it has none.
+        PropertyError: `start` raised an exception or did not return a monitor.
     """
     try:
         monitor = prop.start()
@@ -41,10 +41,10 @@ def started(prop: Property) -> Monitor:
 
 
 def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Event) -> Verdict:
-    """What `feed` returned, which is not None.
+    """Validate and return a result of `feed` that is not None.
 
     Raises:
-        PropertyError: it is no `invalid` verdict.
+        PropertyError: The result is not an `invalid` verdict.
     """
     if isinstance(verdict, Verdict) and verdict.status is Status.INVALID:
         return verdict
@@ -52,16 +52,16 @@ def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Eve
     where = at(defined_at(monitor.feed))
     who = named(prop) if prop is not None else type(monitor).__name__
     raise PropertyError(
-        f"feed() of the property {who} returned {said}{where}, after {_words(event)}: it must return an invalid Verdict as soon as "
+        f"feed() of the property {who} returned {said}{where}, after {_describe_event(event)}: it must return an invalid Verdict as soon as "
         "nothing can repair the run, else None"
     )
 
 
 def finished(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
-    """A monitor's last word; `unknown` if whoever has it judge does not wait any longer (see `properties/_support/interruption.py`).
+    """Return a monitor's final verdict, or `unknown` if the check is interrupted (see `properties/_support/interruption.py`).
 
     Raises:
-        PropertyError: it has none.
+        PropertyError: `finish` raised an exception or did not return a verdict.
     """
     try:
         with Judgement(lambda: f"the property {named(prop)}, {len(events):,} events"):
@@ -78,7 +78,7 @@ def finished(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdi
 
 
 class Undecided:
-    """Stands in for a monitor that was ended in the middle of an event: what it would say at the end is worth nothing."""
+    """A replacement for a monitor that was interrupted inside `feed`, and whose state is therefore unreliable."""
 
     kinds = ()
 
@@ -87,15 +87,18 @@ class Undecided:
         self._why = why
 
     def feed(self, event: Event) -> Verdict | None:
-        """Nothing."""
+        """Ignore the event."""
 
     def finish(self) -> Verdict:
-        """Unknown."""
+        """Return an `unknown` verdict with the reason for the interruption."""
         return Verdict(self._name, Status.UNKNOWN, self._why)
 
 
 def interrupted(prop: Property, monitor: Monitor) -> Verdict:
-    """What can be said when another property ended the run: one that looks now and then only may know of a violation that stays."""
+    """Return a property's verdict after another property stopped the run.
+
+    The verdict is `unknown`, unless a periodic monitor finds a violation in the events so far.
+    """
     if isinstance(monitor, Undecided):
         return monitor.finish()
     verdict = monitor.so_far() if isinstance(monitor, Periodic) else None
@@ -105,10 +108,10 @@ def interrupted(prop: Property, monitor: Monitor) -> Verdict:
 
 
 def judged(prop: Property, events: Sequence[Event]) -> Verdict:
-    """The verdict of a property on a finished run.
+    """Check the events of a finished run against a property and return the verdict.
 
     Raises:
-        PropertyError: it failed to judge it.
+        PropertyError: The property raised an exception or returned an invalid result.
     """
     monitor = started(prop)
     try:
@@ -127,21 +130,21 @@ def judged(prop: Property, events: Sequence[Event]) -> Verdict:
 
 
 def misjudged(prop: Property | None, monitor: Monitor, error: Exception, event: Event | None, seen: int = 0) -> PropertyError:
-    """The error for a monitor that raised one: when fed an event, or at the end of a run."""
+    """Build the `PropertyError` for a monitor that raised `error`.  `event` is None if it raised in `finish`."""
     who = named(prop) if prop is not None else type(monitor).__name__
-    when = f"when it was fed {_words(event)}" if event is not None else f"in the end, after {seen:,} events"
+    when = f"when it was fed {_describe_event(event)}" if event is not None else f"in the end, after {seen:,} events"
     return PropertyError(f"the property {who} failed to judge the run: {told(error)}, {when}")
 
 
 def named(prop: Property) -> str:
-    """A property's name, which is code too."""
+    """Return a property's name, or its class name if reading `name` raises."""
     try:
         return str(prop.name)
-    except Exception:  # noqa: BLE001  # then it is known by its class
+    except Exception:  # noqa: BLE001  # `name` may be user code
         return type(prop).__name__
 
 
-def _words(event: Event) -> str:
+def _describe_event(event: Event) -> str:
     if isinstance(event, Invoke):
         what = f"the invocation {event.function}({'' if event.argument is None else render(event.argument)}) of {event.process}"
     elif isinstance(event, Complete):

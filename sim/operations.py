@@ -1,4 +1,4 @@
-"""Carrying out an operation: how it ends is what the client knows (see `scenario.py`)."""
+"""Run a client operation and classify its outcome as `ok`, `fail` or `info` (see `scenario.py`)."""
 
 from __future__ import annotations
 
@@ -21,10 +21,12 @@ async def carry_out(
     arguments: Mapping[str, Value],
     within: Callable[[float], AbstractContextManager[object]] = trio.fail_after,
 ) -> tuple[Outcome, Value, str | None]:
-    """Call an operation on a client; how it ended, its result, and why it is not `ok`.  `within` is what ends it when its time is up.
+    """Run an operation on a client.  Return its outcome, its result, and the reason if it is not `ok`.
+
+    `within` creates the context manager that enforces the timeout.
 
     Raises:
-        Exception: whatever else its code raised, which is a bug in it.
+        Exception: Any unexpected exception of the operation, which is a bug in the operation.
     """
     try:
         with within(spec.timeout):

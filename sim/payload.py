@@ -1,8 +1,7 @@
-"""Message bodies: immutable values, encoded canonically.
+"""Check that message bodies are immutable, and encode them canonically.
 
-Hosts share an interpreter, so a list that is sent and changed afterwards would change inside its receiver, which no network does.
-Bodies must therefore be immutable all the way down.  What a type promises by its annotations is looked at once per type: a frozen
-struct of numbers costs one dictionary look-up per message.
+Hosts share one interpreter.  A list that changed after it was sent would also change at the receiver, so bodies must be deeply immutable.
+Annotations are inspected once per type, so a frozen struct of numbers costs one dictionary lookup per message.
 """
 
 from __future__ import annotations
@@ -23,18 +22,18 @@ _SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 
 _open_fields: dict[type, tuple[str, ...] | None] = {}
-"""Per type, the fields whose values have to be looked at each time; None for a type that is not immutable."""
+"""For each type, the fields whose values must be checked every time.  None marks a mutable type."""
 
 
 def encode(body: Value, sender: str, to: str) -> bytes:
-    """The canonical bytes of a message body.
+    """Encode a message body as canonical bytes.
 
     Raises:
-        TypeError: it is, or holds, something mutable, or something that has no canonical form.
+        TypeError: The body contains a mutable value or a value that cannot be encoded.
     """
     kind = type(body)
     plain = kind in _SCALARS or (kind is tuple and _SCALARS.issuperset(map(type, body)))  # type: ignore[call-overload]  # it is iterable
-    if not plain and not _immutable(body):
+    if not plain and not _is_immutable(body):
         raise TypeError(f"the message from {sender} to {to} holds something that could change after it was sent: {body!r}; send {_FIT}")
     try:
         return _encode(body)
@@ -43,13 +42,13 @@ def encode(body: Value, sender: str, to: str) -> bytes:
 
 
 def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
-    """The canonical bytes of what a host says of itself.
+    """Encode the values of a `host.observe` call as canonical bytes.
 
     Raises:
-        TypeError: as for `encode`, with the name of the value.
+        TypeError: A value is mutable or cannot be encoded.
     """
     for name, value in values.items():
-        if not _immutable(value):
+        if not _is_immutable(value):
             raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; say it with {_FIT}")
     try:
         return _encode(values)
@@ -58,14 +57,15 @@ def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
 
 
 def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> bytes:
-    """The canonical bytes of an operation's argument or result.  `of` says what it is, as in "operation read returned".
+    """Encode an operation's argument or result as canonical bytes.
 
-    A `name` takes the place of `%s` in `of`, which is done only if there is an error to tell.
+    The other parameters build the error message.  `of` starts it, as in "operation %s returned".  `name` replaces the `%s`, and `instead`
+    is the advice.
 
     Raises:
-        TypeError: as for `encode`; says what to do `instead`.
+        TypeError: The value is mutable or cannot be encoded.
     """
-    if type(value) not in _SCALARS and not _immutable(value):
+    if type(value) not in _SCALARS and not _is_immutable(value):
         said, type_name = of % name if name else of, type(value).__name__
         article = "an" if type_name[0] in "aeiouAEIOU" else "a"
         kind = "a tuple that holds something mutable" if isinstance(value, tuple) else f"{article} {type_name}"
@@ -77,10 +77,10 @@ def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> byte
 
 
 def unshared(values: Mapping[str, Value]) -> dict[str, Value]:
-    """Equal values whose strings, bytes and plain tuples are new objects, as they are when a schedule is read from a file.
+    """Copy `values` so that strings, bytes and plain tuples are new objects, as they are in a schedule read from a file.
 
-    A drawn value is the very object that the scenario declares, and the same one in every call.  A program can tell that from a copy
-    (the bytes that `pickle` writes depend on it), and would then run differently when it is replayed.
+    A drawn value is the same object in every call.  A program can observe that identity, for example through `pickle`, and would then
+    behave differently in a replay.
     """
     return {name: _copy(value) for name, value in values.items()}
 
@@ -95,23 +95,23 @@ def _copy(value: Value) -> Value:
     return value
 
 
-def _immutable(value: Value) -> bool:
+def _is_immutable(value: Value) -> bool:
     kind = type(value)
     if kind in _SCALARS:
         return True
     if kind is tuple or kind is frozenset:
-        return all(map(_immutable, value))  # type: ignore[call-overload]  # it is iterable
+        return all(map(_is_immutable, value))  # type: ignore[call-overload]  # it is iterable
     try:
         fields = _open_fields[kind]
     except KeyError:
         fields = _open_fields[kind] = _fields_to_check(kind)
     if fields is None:
         return False
-    return not fields or all(_immutable(getattr(value, name)) for name in fields)
+    return not fields or all(_is_immutable(getattr(value, name)) for name in fields)
 
 
 def _fields_to_check(kind: type) -> tuple[str, ...] | None:
-    """Fields that are not annotated as scalars; None if the type is not frozen."""
+    """Return the fields that are not annotated as scalars, or None if the type is not frozen."""
     if issubclass(kind, Enum):
         return ()
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):
@@ -119,7 +119,7 @@ def _fields_to_check(kind: type) -> tuple[str, ...] | None:
     if issubclass(kind, msgspec.Struct):
         frozen, names = kind.__struct_config__.frozen, kind.__struct_fields__
     elif dataclasses.is_dataclass(kind):
-        frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # what @dataclass leaves there
+        frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # set by @dataclass
         names = tuple(field.name for field in dataclasses.fields(kind))
     else:
         return None
@@ -127,6 +127,6 @@ def _fields_to_check(kind: type) -> tuple[str, ...] | None:
         return None
     try:
         hints = get_type_hints(kind)
-    except Exception:  # noqa: BLE001  # annotations are code, and this only saves looking
+    except Exception:  # noqa: BLE001  # annotations may raise, and they are only an optimization
         hints = {}
     return tuple(name for name in names if hints.get(name) not in _SCALARS)

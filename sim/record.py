@@ -1,7 +1,7 @@
-"""What a run leaves behind.
+"""The result of a run, as plain data.
 
-A record is plain data.  While exploring it holds the history, what struck, counts and the rolling digest; made by a replay it
-also holds the full trace.  `killpoint.Run` wraps it with everything that a person wants to ask.
+A record holds the history, the outcomes of the faults, statistics and the digest.  A replay adds the full trace.  `killpoint.Run` wraps a
+record with methods for inspecting it.
 """
 
 from __future__ import annotations
@@ -18,17 +18,20 @@ from .trace import TraceEvent
 __all__ = ["ENDED", "LogLine", "Record", "Statistics", "Strike"]
 
 ENDED = "the run had ended"
-"""Why actions after a violation came to nothing."""
+"""The reason in `Record.missed` for actions that came after a violation."""
 
 
 class Strike(msgspec.Struct, frozen=True):
-    """What became of one fault action.
+    """The outcome of one fault action.
 
-    `effect` is `struck`, or why it did nothing: `nothing` (it did not apply), `over-budget`, `never-reached` (its boundary
-    was not crossed).  `hosts` are those it struck and `phase` is what the first of them had last observed as its phase.
-
-    `time` and `ended` are in virtual seconds.  They are equal for a fault without a duration, such as a flipped bit.  `ended` is None
-    if the fault did nothing, or was still active when the run stopped.
+    Attributes:
+        action: The position of the action in the schedule.
+        effect: `struck`, `nothing` (the fault did not apply), `over-budget`, or `never-reached` (its boundary was not hit).
+        time: When the fault was injected, in virtual seconds.
+        phase: The phase that the first affected host had last observed.
+        hosts: The affected hosts.
+        ended: When the fault ended.  It equals `time` for an instantaneous fault, such as a flipped bit.  It is None if the fault did
+            nothing or was still active when the run stopped.
     """
 
     action: int
@@ -87,16 +90,16 @@ class Record(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...] = ()
     """All hosts in the order in which pictures show them: the system's, then clients."""
     noise: tuple[Override, ...] = ()
-    """What the noise did in this run, kept only when asked for (the shrinker does)."""
+    """The run's noise decisions as overrides.  They are recorded only with `keep_noise`, which the shrinker uses."""
     trace: tuple[TraceEvent, ...] | None = None
     missed: Mapping[int, str] = {}
-    """Calls that did not begin and faults that did not come to strike, by their position in the schedule, and why: `c1 was busy`."""
+    """The reason why an action was not executed, such as `c1 was busy`, by its position in the schedule."""
     asked: Mapping[int, tuple[str, ...]] = {}
-    """Which hosts of the system each call sent something to, by its position, if there are several; known only with a trace."""
+    """The system hosts that each call contacted, by its position.  Empty without a trace, or if the system has one host."""
     calmed: float | None = None
-    """When all faults ended at once, if the schedule sets that time or it changed anything: some lasted still, or hosts were impaired."""
+    """When the recovery phase began.  None if the schedule has no `calm_at` and no fault was left to end."""
     changed: Mapping[str, Value] = {}
-    """Settings that are not what the scenario has first, and so what a schedule of nothing but the actions would not have."""
+    """The settings whose values differ from the scenario's defaults."""
     nemeses: tuple[str, ...] = ()
     """The names of the nemeses that drew the schedule, if the run was part of a campaign."""
 
@@ -107,6 +110,6 @@ class Record(msgspec.Struct, frozen=True):
 
     @property
     def status(self) -> Status:
-        """Invalid if any verdict is, else unknown if any is, else valid."""
+        """`invalid` if any verdict is invalid, otherwise `unknown` if any is unknown, otherwise `valid`."""
         statuses = {verdict.status for verdict in self.verdicts}
         return next((s for s in (Status.INVALID, Status.UNKNOWN) if s in statuses), Status.VALID)

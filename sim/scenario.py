@@ -1,9 +1,7 @@
-"""A scenario: a system under test, what clients do to it, what may go wrong, and what must hold.
+"""Scenarios: a system under test with its client operations, faults and properties.
 
-A scenario is a class.  Its hosts are ordinary trio programs; its operations are methods marked with `@operation`, run on client hosts
-of their own; its `faults` say what the world may do to it and its `properties` what must hold of every run.
-
-::
+A scenario is a class.  Its hosts are ordinary trio programs.  Its operations are methods marked with `@operation`, which run on separate
+client hosts.  `faults` lists what may go wrong, and `properties` lists what must hold in every run::
 
     class ReplicatedRegister(Scenario):
         hosts = {name: replica for name in ("n1", "n2", "n3")}
@@ -13,11 +11,15 @@ of their own; its `faults` say what the world may do to it and its `properties` 
         @operation(value=unique)
         async def write(self, client, value): ...
 
-An instance is made for every run, so attributes that a program sets on it do not outlive the run.
+Each run creates a new instance, so instance attributes do not outlive the run.
 
-How an operation ends is what the client knows: returning is `ok`; raising `Failed` is `fail` (it certainly did not happen); raising
-`Unknown`, or trio.TooSlowError, or running out of the operation's own time-out, is `info` (nobody knows).  Any other exception is a
-bug in the client's code and fails the run.
+An operation has one of three outcomes:
+
+- `ok`: it returned.
+- `fail`: it raised `Failed`, so it certainly had no effect.
+- `info`: it raised `Unknown` or `trio.TooSlowError`, or timed out, so it may have had an effect.
+
+Any other exception is a bug in the client's code and fails the run.
 """
 
 from __future__ import annotations
@@ -62,45 +64,46 @@ __all__ = [
 ]
 
 HOSTS, CLIENTS = "cluster.hosts", "cluster.clients"
-"""Settings of a schedule that ask for another number of system hosts, or of clients, than the scenario has."""
+"""The names of the settings with which a schedule changes the number of system hosts or clients."""
 
 MOST = 10_000
-"""Hosts, and clients, that a schedule may ask for."""
+"""The largest number of hosts, or of clients, that a schedule may request."""
 
 
-class Failed(Exception):  # noqa: N818  # how operations end: Failed, Unknown
-    """Raised by an operation that certainly did not happen."""
+class Failed(Exception):  # noqa: N818  # named after the outcome
+    """Raise this in an operation that certainly had no effect.  Its outcome is `fail`."""
 
 
 class Unknown(Exception):  # noqa: N818
-    """Raised by an operation of which the client cannot know whether it happened."""
+    """Raise this in an operation that may or may not have had an effect.  Its outcome is `info`."""
 
 
 class ScenarioError(ValueError):
-    """A scenario that cannot be run: says which, and what to change."""
+    """A scenario is malformed, or a schedule does not fit it.  The message says what to change."""
 
 
 class _Unique:
-    """An argument that never repeats within a run: checkers decide unique values fastest."""
+    """The type of `unique`.  Checkers are fastest when values never repeat within a run."""
 
     def __repr__(self) -> str:
         return "unique"
 
 
 unique = _Unique()
-"""As an operation's argument: successive integers from 1, so that no two calls of a run use the same."""
+"""An argument generator for `operation` that yields 1, 2, 3, ..., so that no two calls in a run get the same value."""
 
 
 class Client(SimHost):
-    """The host that an operation runs on.  `servers` are the system's hosts; `memory` is this client's own, across operations.
+    """The host on which an operation runs.
 
-    `random` is new for every operation, keyed by the client and the time of the call: taking another call out of a schedule does not
-    change which server this one chooses.
+    Attributes:
+        servers: The names of the system hosts.
+        memory: A dictionary in which this client can keep state between operations.
     """
 
     __slots__ = ("_called", "_random", "memory", "servers")
 
-    def __init__(self, machine: Any) -> None:  # a Machine; handles are made by the world only
+    def __init__(self, machine: Any) -> None:  # a Machine; only the world creates clients
         super().__init__(machine)
         self.servers = machine.world.system
         self.memory: dict[str, Value] = {}
@@ -108,22 +111,25 @@ class Client(SimHost):
         self._random: Random | None = None
 
     def begin(self, time: float) -> None:
-        """An operation begins (virtual seconds)."""
+        """Prepare for an operation that starts at virtual time `time`."""
         self._called = time
         self._random = None
 
     @property
     def random(self) -> Random:
-        """Entropy of the operation under way."""
+        """The random generator of the current operation.
+
+        It is seeded by the client and the time of the call, so removing another call from the schedule does not change its numbers.
+        """
         if self._random is None:
             self._random = Random(keyed_integer(self.world.seed, "operation", self.name, self._called))
         return self._random
 
 
 class OperationSpec(msgspec.Struct, frozen=True):
-    """One kind of client operation: its name, how its arguments are drawn, its time-out (seconds), its share of the calls.
+    """The declaration of one client operation.  See `operation` for the meaning of the fields.
 
-    `final` operations are called once, on the first client, when the calm phase has settled.
+    Each `final` operation is called once, on the first client, after the recovery phase.
     """
 
     name: str
@@ -143,13 +149,17 @@ def operation(
 ) -> Callable[[_Method], _Method]:
     """Mark an async method of a scenario as a client operation.
 
-    Keyword arguments say how its arguments are drawn: a Hypothesis strategy, `unique`, or a sequence of values to choose from.
-    `timeout` is in virtual seconds; an operation that takes longer ends `info`.  `weight` is its share of the calls, 1 if not given.
-    A `final` operation is called by the run itself, once all faults have ended (an audit of what is there); it is drawn by generators
-    only if it is given a weight.
+    Args:
+        timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
+        weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
+        final: Call the operation once after all faults have ended, for example to read the final state.
+        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, or a sequence of values to choose from.
+
+    Returns:
+        A decorator that marks the method and returns it.
 
     Raises:
-        ScenarioError: it was used without brackets.
+        ScenarioError: The decorator was used without parentheses.
     """
     if misused:
         raise ScenarioError(f"write @operation() and not @operation{at(defined_at(misused[0]))}: what is in the brackets says how to draw")
@@ -163,21 +173,32 @@ def operation(
 
 
 class Scenario:
-    """Base of all scenarios; see the module docstring.  Class attributes:
+    """The base class of scenarios.  A subclass sets class attributes and marks its client operations with `operation`.
 
-    `hosts`: programs by host name.  `spares`: likewise, of hosts that do not run until a fault adds them.  `versions`: by name, other
-    programs for these hosts, for rolling restarts.  `clients`: how many client hosts (c1, c2, ...).  `outsiders`: hosts that are neither.
-    `faults`: a mix, see `sim/faults/__init__.py`.  `properties`: what must hold.  `liveness`: what must hold besides, in quorum-safe runs.
-    `roles`: roles that hosts observe and faults may aim at.  `phases`: likewise phases, in which faults may strike.  `keys`: keys
-    that can be stolen.  `killpoints`: kill points that actions may wait for (if there are none, those that are seen).
-    `tolerates`: how many system hosts may be impaired at once (default: a minority).  `survives_outages`: whether it works again after more
-    were, even all, once no fault lasts: then `liveness` must hold in unlimited runs too, unless disks of so many were damaged for good.
-    `settings`: parameters of a run with the values to draw from, the simplest first.  `calm`: virtual seconds between the end of
-    the faults and the final operations.  `mutants`: planted bugs by name, each a subclass, as `module:ClassName` (see `planted`).
-    `drills`: planned failures (`killpoint.Drill`), besides those that every scenario with roles has; or `module:NAME` of such a list.
-    `nemesis`: what draws the schedules, if not the default mix; see `killpoint.nemeses`.
-    `persistence`: what a power loss can do to a disk, `"posix"` (the default) or `"ext4"`; see docs/reference/file-system.md.
-    `minimal`: of a planted bug, how many actions its shortest known trigger has.
+    Attributes:
+        hosts: The program of each system host, by host name.
+        clients: The number of client hosts, which are named c1, c2, ...
+        outsiders: The programs of external hosts, which are neither system hosts nor clients.
+        spares: The programs of hosts that run only after a fault adds them.
+        versions: Alternative programs for rolling restarts, by version name and then by host name.
+        faults: The mix from which faults are drawn.  See `killpoint.faults`.
+        nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
+        properties: The properties that must hold in every run.
+        liveness: Additional properties that must hold in quorum-safe runs.
+        roles: The roles that hosts observe and faults can target.
+        phases: The phases that hosts observe and faults can wait for.
+        keys: The names of the keys that a fault can steal.
+        killpoints: The kill points that faults can wait for.  By default, those seen in runs are used.
+        tolerates: How many system hosts may be impaired at once.  The default is a minority.
+        survives_outages: Whether the system recovers even after all hosts were impaired.  If so, `liveness` is also checked in unlimited
+            runs, unless more than `tolerates` hosts have permanent damage.
+        settings: The values to draw each parameter of a run from, simplest first.
+        calm: The virtual seconds between the end of the faults and the final operations.
+        persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/file-system.md.
+        mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
+        drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
+            roles.
+        minimal: For a mutant, the number of actions in its shortest known trigger.
     """
 
     name: ClassVar[str] = ""
@@ -204,18 +225,14 @@ class Scenario:
     minimal: ClassVar[int] = 0
 
     def __init_subclass__(cls) -> None:
-        """Refuses planted bugs under the name of the method that picks one.
-
-        Raises:
-            ScenarioError: there are any.
-        """
+        """Reject a subclass that assigns a mapping to `mutant`.  Planted bugs belong in `mutants`."""
         super().__init_subclass__()
         if isinstance(cls.mutant, Mapping):
             raise ScenarioError(f"{cls.__name__}: `mutant` is what picks a planted bug: did you mean `mutants`?")
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:
-        """The operations by name, in order of definition, base classes first."""
+        """Return the operations by name, in order of definition, base classes first."""
         found: dict[str, OperationSpec] = {}
         for base in reversed(cls.__mro__):
             if base is Scenario or base is object:
@@ -225,39 +242,42 @@ class Scenario:
                 if mark is not None:
                     timeout, weight, final, arguments = mark
                     types = getattr(member, "__killpoint_types__", None)
-                    if types is None:  # evaluated once: this is asked for at the beginning of each run
+                    if types is None:  # cached, because every run calls this method
                         types = {n: t for n, t in inspect.get_annotations(member, eval_str=True).items() if n in arguments}
                         member.__killpoint_types__ = types
-                    # A subclass may replace the method and leave how it is drawn to the base.
+                    # A subclass may override the method and inherit its `@operation` arguments.
                     found[name] = OperationSpec(name, getattr(cls, name), arguments, timeout, weight, final, types)
         return found
 
     @classmethod
     def cast(cls) -> Cast:
-        """Who can be struck."""
+        """Return the names that faults can target."""
         return Cast(tuple(cls.hosts), tuple(cls.roles), tuple(cls.keys), tuple(cls.versions), tuple(cls.spares), tuple(cls.outsiders))
 
     @classmethod
     def client_names(cls) -> tuple[str, ...]:
-        """c1, c2, ..."""
+        """Return the names of the clients: c1, c2, ..."""
         return tuple(f"c{number}" for number in range(1, cls.clients + 1))
 
     @classmethod
     def survives(cls) -> int:
-        """How many system hosts may be impaired at once in a quorum-safe run."""
+        """Return how many system hosts may be impaired at once in a quorum-safe run."""
         return cls.tolerates if cls.tolerates is not None else (len(cls.hosts) - 1) // 2
 
     @classmethod
     def label(cls) -> str:
-        """How reports call it."""
+        """Return the scenario's name in reports."""
         return cls.name or cls.__name__
 
     @classmethod
     def mutant(cls, name: str | None) -> type[Scenario]:
-        """The scenario with a planted bug, or itself for None.
+        """Return the scenario with a planted bug.
+
+        Args:
+            name: A key of `mutants`, or None for the scenario itself.
 
         Raises:
-            ScenarioError: there is no mutant of that name.
+            ScenarioError: The mutant does not exist or cannot be imported.
         """
         if name is None:
             return cls
@@ -272,13 +292,17 @@ class Scenario:
 
     @classmethod
     def sized(cls, hosts: int | None = None, clients: int | None = None) -> type[Scenario]:
-        """The scenario with another number of system hosts, or of clients; None leaves it as it is.
+        """Return a subclass with another number of system hosts or clients.  The result is cached.
 
-        Hosts are added and taken away at the end.  What is added is numbered on (after n3 comes n4) and runs the program of the last
-        host; spares take the names after these.  A scenario whose hosts are no such row overrides this.  Cost: nothing, the second time.
+        Hosts are added and removed at the end.  A new host continues the numbering (n4 after n3) and runs the last host's program.  Spares
+        take the names after those.  Override this method if the hosts do not follow that pattern.
+
+        Args:
+            hosts: The number of system hosts, or None to keep it.
+            clients: The number of clients, or None to keep it.
 
         Raises:
-            ScenarioError: a number is not possible, or the names of the hosts are not numbered.
+            ScenarioError: A number is out of range, or the host names do not end in numbers.
         """
         if hosts in (None, len(cls.hosts)) and clients in (None, cls.clients):
             return cls
@@ -288,19 +312,19 @@ class Scenario:
         made: dict[tuple[int | None, int | None], type[Scenario]] | None = vars(cls).get("_sizes")
         if made is None:
             made = {}
-            cls._sizes = made  # type: ignore[attr-defined]  # of this very class, so that it goes when the class does
+            cls._sizes = made  # type: ignore[attr-defined]  # cached on the class, so that it is freed with the class
         if (hosts, clients) not in made:
             made[hosts, clients] = cls._resized(hosts, clients)
         return made[hosts, clients]
 
     @classmethod
     def fitted(cls, settings: Mapping[str, Value]) -> type[Scenario]:
-        """The scenario in the size that the settings of a schedule ask for.
+        """Return the scenario resized to the numbers of hosts and clients in a schedule's settings.
 
         Raises:
-            ScenarioError: see `sized`.
+            ScenarioError: See `sized`.
         """
-        return cls.sized(settings.get(HOSTS), settings.get(CLIENTS))  # type: ignore[arg-type]  # looked at there
+        return cls.sized(settings.get(HOSTS), settings.get(CLIENTS))  # type: ignore[arg-type]  # `sized` validates them
 
     @classmethod
     def _resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
@@ -313,12 +337,12 @@ class Scenario:
         members |= {"clients": clients} if clients is not None else {}
         made: type[Scenario] = type(cls.__name__, (cls,), members)
         if hosts is not None:
-            made.hosts, made.spares = _row(cls, hosts)  # now, since a scenario may make them anew for each subclass
+            made.hosts, made.spares = _resize_hosts(cls, hosts)  # set last, because `__init_subclass__` may rebuild them
         return made
 
     @classmethod
     def code_digest(cls) -> str:
-        """A digest of the source files that define the scenario: its module, or the whole package that it stands in."""
+        """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages."""
         files: set[Path] = set()
         for base in cls.__mro__:
             module = sys.modules.get(base.__module__)
@@ -334,22 +358,26 @@ class Scenario:
         return digest.hexdigest()[:16]
 
     def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
-        """A key was stolen: tell the thief.  Returns the hosts concerned; nothing happens if empty."""
+        """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
+
+        Returns:
+            The affected hosts.  If there are none, the fault has no effect.
+        """
         return ()
 
     def notice(self, world: World, key: str) -> None:
-        """The theft was noticed: begin to revoke."""
+        """Handle the detection of the theft of `key`, for example by revoking it."""
 
     def added(self, world: World, host: str) -> None:
-        """A spare host has been started: tell the system, if it needs to be told."""
+        """Handle the start of a spare host, for example by announcing it to the system."""
 
     def removed(self, world: World, host: str) -> None:
-        """A host is gone for good: tell the system, if it needs to be told."""
+        """Handle the permanent removal of a host, for example by announcing it to the system."""
 
 
 @cache
 def _with_bug(scenario: type[Scenario], mutant: type[Scenario]) -> type[Scenario]:
-    """A scenario with a bug that was planted into one that it derives from."""
+    """Combine `scenario` with a mutant that was written for one of its base classes."""
     members = {"__doc__": mutant.__doc__, "__module__": scenario.__module__, "__qualname__": scenario.__qualname__}
     return type(scenario.__name__, (scenario, mutant), members)
 
@@ -357,11 +385,11 @@ def _with_bug(scenario: type[Scenario], mutant: type[Scenario]) -> type[Scenario
 _Programs = Mapping[str, Callable[[Any], Awaitable[None]]]
 
 
-def _row(scenario: type[Scenario], number: int) -> tuple[_Programs, _Programs]:
-    """The hosts and the spares of a scenario when it has this number of hosts."""
+def _resize_hosts(scenario: type[Scenario], number: int) -> tuple[_Programs, _Programs]:
+    """Return the hosts and the spares of a scenario resized to `number` hosts."""
     if number <= len(scenario.hosts):
         return dict([*scenario.hosts.items()][:number]), scenario.spares
-    # A spare may have a program of its own, for a host that joins: it keeps it, and its name moves on.
+    # A spare keeps its own program, but its name moves past those of the new hosts.
     programs = [*scenario.hosts.values()]
     programs += [programs[-1]] * (number - len(programs)) + [*scenario.spares.values()]
     names = [*scenario.hosts, *scenario.spares]
@@ -381,5 +409,14 @@ def _row(scenario: type[Scenario], number: int) -> tuple[_Programs, _Programs]:
 
 
 def planted(module: str, *classes: str) -> dict[str, str]:
-    """`mutants` for classes of one module, which is imported only when one is asked for: `AckBeforeFsync` is `ack-before-fsync`."""
+    """Build a `mutants` mapping without importing the mutants.
+
+    Args:
+        module: The dotted name of the module that defines the mutants.
+        *classes: Their class names.  Each mutant is named by its class name in kebab case.
+
+    Example:
+        >>> planted("bugs", "AckBeforeFsync")
+        {'ack-before-fsync': 'bugs:AckBeforeFsync'}
+    """
     return {re.sub(r"(?<!^)(?=[A-Z])", "-", name).lower(): f"{module}:{name}" for name in classes}

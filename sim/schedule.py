@@ -1,12 +1,10 @@
-"""The schedule: the one artefact that a run is made from.
+"""Schedules: the complete, immutable input of a run.
 
-A run is a pure function of its schedule and of the code under test.  A schedule holds the scenario's name, a seed for the keyed
-noise, how much of that noise there is, `overrides` of single noise decisions, and a list of actions: client calls and faults,
-each with the virtual time at which it happens.  An action may instead wait for a **boundary**: armed at its time, it strikes
-at the n-th send, delivery, disk operation or kill point of a host counted from there.
+A run is a pure function of its schedule and the code under test.  A schedule holds a seed, noise levels, overrides of single noise
+decisions, and a list of actions.  An action is a client call or a fault, at a virtual time.  A fault may instead be armed at that time and
+injected at a **boundary**: a host's n-th send, delivery, disk operation or kill point from then on.
 
-Schedules are what the generator makes, what the shrinker edits, what Hypothesis builds step by step, and what is kept on disk
-(JSON, see `codec.py`).  They are immutable and compare by value.
+The generator and Hypothesis build schedules, the shrinker edits them, and `codec.py` stores them as JSON.  They compare by value.
 """
 
 from __future__ import annotations
@@ -23,12 +21,15 @@ __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", 
 
 
 class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """How far the world strays from its simplest form; all zero is the simplest world.
+    """The levels of background randomness in a run.  With all of them at 0 there is none.
 
-    `latency` scales random extra latency (1.0: a message takes up to several times its link's base latency), `loss` and
-    `duplicate` are probabilities per message, `reorder` is the probability that a message is held back behind later ones,
-    `tasks` the probability that runnable tasks of a host run in another order than first in, first out, and `disk` scales
-    the random time (milliseconds) that a disk operation takes.
+    Attributes:
+        latency: The mean extra delay of a message, as a multiple of its link's base latency.
+        loss: The probability that a message is lost.
+        duplicate: The probability that a message is delivered twice.
+        reorder: The probability that a message is delayed behind later ones.
+        tasks: The probability that a host's runnable tasks are shuffled instead of running in FIFO order.
+        disk: The mean latency of a disk operation, in milliseconds.
     """
 
     latency: float = 0.0
@@ -43,11 +44,14 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):
-    """What noise did, or is told to do, to one message.
+    """A recorded or forced noise decision for one message.
 
-    The first five fields are the key: the message is named by its link, the incarnation of its sender, the time of its
-    sending and its ordinal among the sends on that link at that time.  `delay` is extra latency in seconds; `drop` loses
-    it; `duplicate` delivers a second copy that many seconds after the first.
+    The first five fields identify the message.  `ordinal` counts the sends on that link at that `time`.
+
+    Attributes:
+        delay: The extra latency in seconds.
+        drop: Whether the message is lost.
+        duplicate: The seconds until a second copy arrives, or None.
     """
 
     sender: str
@@ -61,12 +65,12 @@ class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message"
 
     @property
     def key(self) -> tuple[object, ...]:
-        """Names the decision."""
+        """The identity of the decision."""
         return ("message", self.sender, self.to, self.incarnation, self.time, self.ordinal)
 
 
 class TaskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tasks", forbid_unknown_fields=True):
-    """In which order the runnable tasks of one batch of a host ran: `order[i]` is the first-in-first-out place of the i-th."""
+    """The order in which one batch of a host's runnable tasks runs.  `order[i]` is the FIFO position of the task that runs i-th."""
 
     host: str
     incarnation: int
@@ -75,12 +79,12 @@ class TaskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tasks", for
 
     @property
     def key(self) -> tuple[object, ...]:
-        """Names the decision."""
+        """The identity of the decision."""
         return ("tasks", self.host, self.incarnation, self.batch)
 
 
 class DiskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="disk", forbid_unknown_fields=True):
-    """How long one disk operation of a host took (seconds); `ordinal` counts those that the host began, over the whole run."""
+    """The latency of one disk operation, in seconds.  `ordinal` counts the host's disk operations over the whole run."""
 
     host: str
     ordinal: int
@@ -88,7 +92,7 @@ class DiskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="disk", forb
 
     @property
     def key(self) -> tuple[object, ...]:
-        """Names the decision."""
+        """The identity of the decision."""
         return ("disk", self.host, self.ordinal)
 
 
@@ -96,11 +100,14 @@ Override = MessageNoise | TaskNoise | DiskNoise
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """The n-th crossing of a kind by a host, counted from when the action is armed (the first is 1).
+    """An injection point: the n-th event of a kind on a host, counted from the time of the action.
 
-    `event` is `send`, `deliver`, `disk`, `disk:fsync` (any disk operation by name) or the name of a kill point.
-    `host` is a host's name, or a role such as `leader`: then crossings count of whoever holds the role when it crosses, or
-    `any` host of the system.  With a `phase`, they count only while the host observes itself in that phase, such as `election`.
+    Attributes:
+        host: A host name, a role such as `leader`, or `any` for every system host.  With a role, an event counts if its host has the role
+            at that moment.
+        event: `send`, `deliver`, `disk`, one disk operation such as `disk:fsync`, or the name of a kill point.
+        ordinal: Which matching event triggers the fault.  The first is 1.
+        phase: If set, events count only while the host observes this phase, such as `election`.
     """
 
     host: str
@@ -110,7 +117,7 @@ class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_f
 
 
 class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A client begins an operation of the scenario at `at` (virtual seconds); if the client is busy, nothing happens."""
+    """An action in which a client starts an operation at virtual time `at`.  It is skipped if the client is busy."""
 
     at: float
     client: str
@@ -119,7 +126,7 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
 
 
 class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A fault strikes at `at` (virtual seconds), or at a boundary that is counted from then on."""
+    """An action that injects a fault at virtual time `at`, or at the `boundary` counted from that time."""
 
     at: float
     fault: Fault
@@ -130,16 +137,21 @@ Action = Call | Inject
 
 
 class Schedule(msgspec.Struct, frozen=True):
-    """All that a run depends on, besides the code.
+    """Everything that determines a run, apart from the code under test.
 
-    `mutant` names a planted bug of the scenario; `settings` are the scenario's own parameters, drawn per schedule; `budget`
-    is `quorum-safe` (faults beyond what the system promises to survive do nothing) or `unlimited`.  `uptime` is for how many seconds, at
-    most, machines have been on when the run begins, each for another time; with 0 the monotonic clocks of all hosts are one, which no
-    reboot resets, as in schedules that were filed before there was this field.
-
-    All faults end one virtual second after the last action, or at the time `calm_at` if that is later.
-
-    `persistence` is the model of the disks: `posix`, `ext4`, or `legacy` for a schedule whose file has no such field.
+    Attributes:
+        scenario: The name of the scenario, or a reference to it.
+        seed: The seed of all random decisions.
+        actions: The client calls and faults, in order of time.
+        noise: The levels of background randomness.
+        overrides: Noise decisions that replace the drawn ones.
+        settings: The values of the scenario's settings.
+        mutant: The name of a planted bug, or None.
+        budget: `quorum-safe` skips faults that would impair more hosts than the system tolerates.  `unlimited` injects all faults.
+        uptime: The longest uptime of a machine at the start, in seconds.  With 0, the default for files without this field, all hosts share
+            one monotonic clock that no reboot resets.
+        calm_at: All faults end at this virtual time, or one second after the last action if that is later.
+        persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
     """
 
     scenario: str
@@ -155,5 +167,5 @@ class Schedule(msgspec.Struct, frozen=True):
     persistence: str = POSIX
 
     def replace(self, **changes: object) -> Schedule:
-        """A copy with some fields changed."""
+        """Return a copy with the given fields changed."""
         return msgspec.structs.replace(self, **changes)

@@ -1,12 +1,11 @@
-"""The session: the only thing that ever executes a schedule.
+"""The session, which executes a schedule.
 
-A Hypothesis machine applies actions one at a time, the shrinker and `killpoint replay` apply a whole schedule, a notebook steps to a
-moment and looks.  All go through `Session.apply`, which processes every event before the action's time, then the action, and nothing
-after it, so one at a time and all at once are the same run.
+A Hypothesis machine applies actions one at a time, and the shrinker and `killpoint replay` apply whole schedules.  Applying an action
+processes every event before the action's time, then the action, and nothing later.  Both ways therefore give the same run.
 
-A run ends with a **calm phase**: once the last action has had time to work, every fault ends, dead hosts are restarted, noise stops,
-and the system gets bounded virtual time to recover.  Then the scenario's final operations look at what is there, and the properties
-give their verdicts.  Properties are fed while the run goes on, and the first violation stops it.
+A run ends with a recovery phase, called **calm** in the code.  Shortly after the last action all faults end, dead hosts restart, noise
+stops, and the system gets a fixed virtual time to recover.  Then the final operations run and the properties give their verdicts.  Monitors
+see events during the run, and the first violation stops it.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ from .world import World
 __all__ = ["LINGER", "Session", "run"]
 
 LINGER = 1.0
-"""Virtual seconds between the last action and the end of the faults, in which boundaries may still be reached."""
+"""The virtual seconds between the last action and the recovery phase.  Armed faults can still be injected during this time."""
 
 _ENDED = {outcome: str(outcome) for outcome in Outcome}
 
@@ -52,8 +51,8 @@ _holders = 0
 _collecting = True
 
 
-class _Desk:
-    """Where a client waits for its next call."""
+class _ClientState:
+    """The state of one client: its idle task, its open operation and its process name in the history."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -64,16 +63,27 @@ class _Desk:
 
 
 class Session:
-    """One run in progress.  `world` may be looked at and stepped between actions.
+    """One run in progress.  Callers may inspect and step `world` between actions.
 
-    `scenario` is the class as the user wrote it; `mutant` picks one of its planted bugs, and `settings` may ask for another number of
-    hosts (see `Scenario.sized`).  With `trace` the record will hold the full trace; with `keep_noise` what the noise did.
-    Without `judge` no property is asked, so that a violation does not end the run: whoever has it run judges the record.
-    `persistence` is the model of the disks; by default it is the scenario's.
+    Args:
+        scenario: The scenario class.
+        seed: The seed of all random decisions.
+        noise: The levels of background randomness.  The default is none.
+        overrides: Noise decisions that replace the drawn ones.
+        settings: Values for the scenario's settings.  They may also change the number of hosts (see `Scenario.sized`).
+        mutant: The name of a planted bug.
+        budget: `quorum-safe` or `unlimited`.  See `Schedule`.
+        uptime: See `Schedule`.
+        calm_at: See `Schedule`.
+        reference: The scenario's name in the recorded schedule.  The default is its label.
+        trace: Record the full trace.
+        keep_noise: Record the noise decisions as overrides.
+        judge: If false, no property is checked, so a violation does not stop the run.
+        persistence: The disk model.  The default is the scenario's.
 
     Raises:
-        ScenarioError: the scenario has no such mutant, or no hosts.
-        PropertyError: one of its properties cannot start; from then on also: one failed to judge the run.
+        ScenarioError: The scenario is malformed or has no such mutant.
+        PropertyError: A property cannot start.  Later calls raise it too, if a property raises an exception.
     """
 
     def __init__(
@@ -132,7 +142,7 @@ class Session:
         """Whether no more hosts than the system tolerates have lasting damage; known when all faults have ended."""
         self._record: Record | None = None
         self._cut_short: bool | None = None
-        """Whether the run had been stopped when its world was buried, which stops every world; None: it was not buried yet."""
+        """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
         self._release = _hold_collector(self)
         self.world = World(
             self.scenario.hosts,
@@ -149,11 +159,11 @@ class Session:
         )
         self.world.scenario = self.scenario
         self.world.on_death = self._died
-        self._desks: dict[str, _Desk] = {}
+        self._desks: dict[str, _ClientState] = {}
         for name in kind.client_names():
             machine = self.world.machines[name]
             machine.handle_type = Client
-            self._desks[name] = _Desk(machine)
+            self._desks[name] = _ClientState(machine)
         self.properties: list[Property] = [NoCrash(), *self.scenario.properties]
         if budget == "quorum-safe":
             self.properties += self.scenario.liveness
@@ -181,7 +191,7 @@ class Session:
         reference: str | None = None,
         judge: bool = True,
     ) -> Session:
-        """A session under everything that a schedule says, but for its actions, of which none is applied yet."""
+        """Create a session with the parameters of `schedule`, without applying its actions."""
         return cls(
             scenario,
             seed=schedule.seed,
@@ -203,12 +213,12 @@ class Session:
 
     @property
     def now(self) -> float:
-        """Virtual seconds."""
+        """The virtual time in seconds."""
         return self.world.now
 
     @property
     def stopped(self) -> bool:
-        """True once a property was violated, or the run gave up."""
+        """True once the run has stopped, for example at a violation or at the event limit."""
         return self.world.stopped
 
     @property
@@ -241,10 +251,13 @@ class Session:
         self.world.advance_before(time)
 
     def apply(self, action: Action) -> None:
-        """Process every event before the action's time, then the action.  After a violation nothing happens any more.
+        """Process every event before the action's time, then execute the action.  After a violation, actions are only recorded.
+
+        Args:
+            action: A `Call` or an `Inject`.
 
         Raises:
-            ScenarioError: the action names an unknown operation, client or host.
+            ScenarioError: A call names an unknown operation or client, or has the wrong arguments.
         """
         with self.world.drive:
             self._apply(action)
@@ -259,14 +272,14 @@ class Session:
             self._missed[number] = ENDED
         elif isinstance(action, Call):
             if not self._call(action):
-                self._missed[number] = self._why_not(self._desks[action.client])
+                self._missed[number] = self._skip_reason(self._desks[action.client])
         elif action.boundary is None:
             self._strike(number, action)
         else:
             self._arm(number, action)
 
     def _call(self, action: Call) -> bool:
-        """Begin an operation on a client; False if the client is busy or dead."""
+        """Start an operation on a client.  Return False if the client is busy, paused or down."""
         spec = self.operations.get(action.operation)
         desk = self._desks.get(action.client)
         if spec is None or desk is None:
@@ -304,21 +317,21 @@ class Session:
         return True
 
     @staticmethod
-    def _why_not(desk: _Desk) -> str:
-        """Why a client does not begin an operation now."""
+    def _skip_reason(desk: _ClientState) -> str:
+        """Return the reason why a client cannot start an operation now."""
         machine = desk.machine
         state = "down" if not machine.alive else "paused" if machine.paused else "busy" if desk.open is not None else "starting"
         return f"{machine.name} was {state}"
 
     def _strike(self, number: int, action: Inject) -> None:
-        """Let a fault strike now, and note what became of it."""
+        """Inject a fault now and record its outcome."""
         world = self.world
         fault = action.fault
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
         outer = world.strike_index, world.strike_action, world.striking
         index = world.strike_index = world.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         world.strike_action, world.striking = number, fault
-        # What phase a host was in is what it had observed before the fault changed it.
+        # Read the phases before the fault can change them.
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in world.machines.items()}
         with world.drive:
             result = strike(fault, number, world)
@@ -332,7 +345,7 @@ class Session:
         world.note((11, world.now, number, result.effect, result.detail))
 
     def _arm(self, number: int, action: Inject) -> None:
-        """Let a fault wait for a boundary: of one host, or of whoever holds a role when it crosses."""
+        """Arm a fault at a boundary: on the named host, or on all system hosts if the boundary names a role or `any`."""
         boundary = action.boundary
         assert boundary is not None
         machine = self.world.machines.get(boundary.host)
@@ -351,7 +364,7 @@ class Session:
     # -- clients ----------------------------------------------------------------------------------
 
     async def _serve(self, host: Client) -> None:
-        """The program of a client host: wait for a call, carry it out, say how it ended."""
+        """Run a client host: wait for a call, execute it and record its outcome, forever."""
         desk = self._desks[host.name]
         called, limit = Parking(lambda _: Abort.FAILED), TimeLimit()
         task = current_task()
@@ -360,17 +373,17 @@ class Session:
             spec, action, invoke = await called
             host.begin(invoke.time)
             ended, result, error = await carry_out(self.scenario, spec, host, unshared(action.arguments), limit)
-            if desk.machine.handle is not host:  # it is dead
+            if desk.machine.handle is not host:  # the client was killed
                 return
             try:
                 code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
             except TypeError as unfit:
-                # It has returned, so no traceback leads to it; the crash ends the run, and this program stops with it.
+                # The operation has returned, so a traceback would not show it.  Report a crash at its definition, which ends the run.
                 self.world.crash(desk.machine, "TypeError", str(unfit), defined_at(spec.function), ())
                 await wait_task_rescheduled(lambda _: Abort.FAILED)
             self._complete(desk, invoke, ended, result, error, code)
 
-    def _complete(self, desk: _Desk, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
+    def _complete(self, desk: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
         world = self.world
         log = world.event_log
         log.index = index = log.index + 1
@@ -385,7 +398,7 @@ class Session:
         log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
 
     def _died(self, machine: Machine) -> None:
-        """A machine died; if it is a client's, nobody will learn how its operation ended."""
+        """Complete the open operation of a killed client as `info`."""
         desk = self._desks.get(machine.name)
         if desk is not None:
             desk.task = None
@@ -395,7 +408,11 @@ class Session:
     # -- ending -----------------------------------------------------------------------------------
 
     def finish(self) -> Record:
-        """The calm phase, the final operations, the verdicts; then everything is freed.  A second call returns the same record."""
+        """Run the recovery phase and the final operations, collect the verdicts and free the world.
+
+        Returns:
+            The record of the run.  A second call returns the same record.
+        """
         if self._record is None:
             try:
                 self.calm()
@@ -413,18 +430,18 @@ class Session:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
         for desk in self._desks.values():
-            desk.task = None  # else it keeps all of its host from being freed with the rest
+            desk.task = None  # the task would keep its whole host alive
         self.world.bury()
 
     def calm(self) -> None:
-        """The calm phase and the final operations: what `finish` does first.  The world is still there to be looked at afterwards."""
+        """Run the recovery phase and the final operations, like `finish`, but keep the world available for inspection."""
         if not self._calm:
             self._calm = True
             with self.world.drive:
                 self._calm_down()
 
     def linger(self) -> None:
-        """Go on from the last action to the moment at which all faults end."""
+        """Advance from the last action to the start of the recovery phase."""
         start = self.world.now if self._lingers_from is None else self._lingers_from
         with self.world.drive:
             self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
@@ -452,24 +469,24 @@ class Session:
         world.advance(self.scenario.calm)
         client = next(iter(self._desks.values()), None)
         if client is not None and client.open is not None:
-            # Nothing but the final operations themselves may be under way when they look.
+            # The final operations run on this client, so wait until it is idle.
             world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in self.operations.values()))
         for spec in self.operations.values():
             if spec.final and client is not None and not self.stopped:
                 self._final(client, spec)
 
-    def _final(self, desk: _Desk, spec: OperationSpec) -> None:
+    def _final(self, desk: _ClientState, spec: OperationSpec) -> None:
         if self._call(Call(self.world.now, desk.machine.name, spec.name)):
             self.world.run_until(lambda: desk.open is None, within=spec.timeout + 1.0)
 
     def _owes_liveness(self) -> bool:
-        """Whether an unlimited run must have come to life again.  In quorum-safe runs liveness is among the properties from the start."""
+        """Return True if this is an unlimited run that must check liveness.  Quorum-safe runs monitor liveness from the start."""
         return self.scenario.survives_outages and self._header.budget != "quorum-safe"
 
     def _make_record(self) -> Record:
         world = self.world
         cut_short = world.stopped if self._cut_short is None else self._cut_short
-        # Without properties there is still what ends any run: a flood of events, a host that never yields.
+        # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
         verdicts = [world.verdict] if world.verdict is not None and not self.properties else []
         for prop, monitor in zip(self.properties, world.monitors, strict=True):
             if world.verdict is not None and monitor is world.violated:
@@ -517,8 +534,8 @@ class Session:
         )
 
 
-class _Whole(Session):
-    """A session for `run`, which lets clients start within the drive in which everything else follows."""
+class _BatchSession(Session):
+    """The session of `run`, which starts the clients itself so that the whole run enters `world.drive` only once."""
 
     def _begin(self) -> None:
         pass
@@ -533,41 +550,50 @@ def run(
     trace_to: list[TraceEvent] | None = None,
     judge: bool = True,
 ) -> Record:
-    """Execute a whole schedule.  `trace_to` is a list that the trace goes into, for somebody who wants to watch it grow.
+    """Execute a whole schedule.
 
-    Without `judge` no property is asked, so that a violation does not end the run.
+    Args:
+        schedule: The schedule to execute.
+        scenario: The scenario class.
+        trace: Record the full trace.
+        keep_noise: Record the noise decisions as overrides.
+        trace_to: A list that receives the trace events as they happen.
+        judge: If false, no property is checked, so a violation does not stop the run.
+
+    Returns:
+        The record of the run.
     """
-    session = _Whole.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
+    session = _BatchSession.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
     if trace_to is not None:
         trace_to.extend(session.world.trace or ())
         session.world.trace = trace_to
     try:
-        with session.world.drive:  # once, and not for every action: a run of many short ones takes half the time
+        with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
             Session._begin(session)
             for action in schedule.actions:
                 session._apply(action)
             session.calm()
-            session._bury()  # which needs to be driven as well
+            session._bury()  # teardown also needs the drive
         record = session.finish()
     finally:
         session.close()
     session.world.dissolve()
-    session._desks.clear()  # clients' programs refer to the session, and must not find themselves there
+    session._desks.clear()  # breaks the cycle through the clients' programs
     del session.world
     return record
 
 
 def _hold_collector(session: Session) -> weakref.finalize[[], Session]:
-    """No automatic garbage collection while any session is open; the last to close puts it back as it was."""
-    global _holders, _collecting  # noqa: PLW0603  # collection is a switch of the whole process
+    """Disable automatic garbage collection while any session is open.  Return a finalizer that releases this session's hold."""
+    global _holders, _collecting  # noqa: PLW0603  # the collector is process-wide
     if _holders == 0:
         _collecting = gc.isenabled()
         gc.disable()
     _holders += 1
-    return weakref.finalize(session, _let_collector_go)
+    return weakref.finalize(session, _release_collector)
 
 
-def _let_collector_go() -> None:
+def _release_collector() -> None:
     global _holders  # noqa: PLW0603
     _holders -= 1
     if _holders == 0 and _collecting:
@@ -577,9 +603,9 @@ def _let_collector_go() -> None:
 
 
 def _offer_collection() -> None:
-    """Let CPython collect older objects, dead worlds among them, if its own rules say that it is time.
+    """Give CPython a chance to collect older generations, which hold dead worlds.
 
-    CPython only looks whether it is time when many objects have been made while it may collect.  Between two runs hardly any are made, so
-    dead worlds would pile up.  This makes enough of them.
+    CPython considers a collection only after many allocations with the collector enabled.  Few happen between two runs, so dead worlds
+    would pile up.  This function allocates enough objects.
     """
     [set() for _ in range(gc.get_threshold()[0] + 1)]

@@ -1,4 +1,4 @@
-"""Aiming: which machine a target means, and which action strikes when a boundary is crossed."""
+"""Resolve fault targets to machines, and inject armed faults when a host hits a boundary."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from .noise import keyed_integer
 __all__ = ["UNSYNCED", "Aim", "Armed", "Target", "Targeting"]
 
 UNSYNCED = "disk:unsynced"
-"""As the event of a boundary: any boundary that a host crosses while its disk holds something that is not durable yet.
+"""A boundary event that matches any boundary at which the host's disk holds unsynced changes.
 
-A power loss anywhere else takes nothing, and most moments are anywhere else."""
+A power loss at any other moment loses nothing.
+"""
 
 
 class Target(Protocol):
-    """A machine, as far as aiming goes."""
+    """The attributes of a machine that targeting needs."""
 
     name: str
     role: str
@@ -27,7 +28,7 @@ class Target(Protocol):
 
     @property
     def disk(self) -> object:
-        """What it has stored."""
+        """The machine's disk."""
         ...
 
     @property
@@ -36,15 +37,15 @@ class Target(Protocol):
         ...
 
     def disarm(self, armed: Armed) -> None:
-        """Let an action wait there no more."""
+        """Unregister a waiting fault, if it is registered."""
         ...
 
 
 class Armed:
-    """An action that waits for a boundary: strikes at the `remaining`-th crossing of `event` from now.
+    """A fault that waits for a boundary.  `strike` is called at the `remaining`-th occurrence of `event` from now.
 
-    With a `role`, crossings count only of the host that holds it at that moment; such an action waits on every host at once.
-    With a `phase`, they count only while the host is in it.  `number` is the order of arming.
+    With a `role`, the fault is armed on every system host, and only events of a host that has the role count.  With a `phase`, events count
+    only while the host is in that phase.  `number` is the position of the action in the schedule.
     """
 
     __slots__ = ("event", "number", "phase", "remaining", "role", "strike")
@@ -58,7 +59,7 @@ class Armed:
         self.strike = strike
 
     def counts(self, machine: Target) -> bool:
-        """True if a machine that crosses the boundary now is what this waits for."""
+        """Return True if the machine has the role and the phase that this fault waits for."""
         observed = machine.observed
         return (self.role is None or self.role == observed.get("role")) and (not self.phase or self.phase == observed.get("phase"))
 
@@ -84,10 +85,10 @@ class Targeting(Generic[_Machine]):
         self.crossing: _Machine | None = None
 
     def resolve(self, target: str) -> _Machine | None:
-        """The live machine that a target means: by name, or the holder of a role such as `leader`; None if there is none.
+        """Return the live machine that a host name or a role such as `leader` refers to, or None.
 
-        A role's holder is the live host that last observed that role: the one whose boundary crossing made the fault strike, if it
-        is one of them, else the one with the highest term, then by name.  `any` is the host at whose boundary the fault strikes.
+        If several live hosts report the role, the host that triggered the fault wins.  Otherwise the highest `term` wins, and ties go to
+        the first name.  `any` means the host that triggered the fault.
         """
         machine = self.world.machines.get(target)
         if machine is None and self.crossing is not None and target in (ANY, self.crossing.observed.get("role")):
@@ -98,9 +99,10 @@ class Targeting(Generic[_Machine]):
         return min(holders, key=lambda m: (-_term(m), m.name), default=None)
 
     def resolve_several(self, target: str, key: int) -> list[_Machine]:
-        """The live machines that a target means: a `minority`, a `majority` or `all` of the system, a number of its hosts, or one.
+        """Return the live machines that a target refers to.
 
-        Which ones of a count is a function of the run's seed and of the key.
+        The target is `minority`, `majority`, `all`, a number of system hosts, or anything that `resolve` accepts.  The run's seed and `key`
+        decide which hosts make up a number.
         """
         system = [machine for machine in self.world.machines.values() if machine.role == "system"]
         counts = {"minority": (len(system) - 1) // 2, "majority": len(system) // 2 + 1, "all": len(system)}
@@ -112,7 +114,7 @@ class Targeting(Generic[_Machine]):
         return [machine for machine in chosen if machine.alive]
 
     def cross(self, machine: _Machine, *events: str) -> None:
-        """A host with armed actions crosses a boundary."""
+        """Count a boundary of `machine` for its armed faults, and inject the first fault that is due."""
         ready: Armed | None = None
         if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
             events = (*events, UNSYNCED)
@@ -123,19 +125,19 @@ class Targeting(Generic[_Machine]):
                     if armed.remaining <= 0 and (ready is None or armed.number < ready.number):
                         ready = armed
         if ready is not None:
-            # One strike per crossing: others that are due wait for the next, so that several make a series and not a heap.
+            # Inject one fault per boundary.  Others that are due wait for the next boundary, so that they happen in sequence.
             for other in self.world.machines.values():
                 other.disarm(ready)
             outer, self.crossing = self.crossing, machine
             try:
                 ready.strike()
-            except Exception as error:  # noqa: BLE001  # of a fault, which is the scenario's
+            except Exception as error:  # noqa: BLE001  # a fault can be user code
                 self.world.fail(error)
             finally:
                 self.crossing = outer
 
     def has_unsynced(self, machine: _Machine) -> bool:
-        """Return True if a power loss could lose something.  It is False for real processes.  Cost: a look at all that is pending."""
+        """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""
         return bool(getattr(machine.disk, "pending", False))
 
 

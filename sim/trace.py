@@ -1,10 +1,10 @@
 """The full trace: every event of a run, with its cause.
 
-While exploring, a run keeps only its history and a digest; the trace is made by running the same schedule again.  Indices are
-the global event index, the same in both modes, so an index found in a verdict names the same event in the trace.
+During exploration a run keeps only its history and digest.  Replaying the schedule produces the trace.  Indices are the same in both runs,
+so an index in a verdict names the same event in the trace.
 
-`cause` is the index of the event that made this one happen: the send of a delivery, the invocation of a completion, the strike
-of a kill or of a cut.  Together with the order of events on one host (program order) these are Lamport's happened-before.
+`cause` is the index of the event that caused this one, such as the send of a delivery or the injection of a kill.  Causes and the order of
+events on each host together give Lamport's happened-before relation.
 """
 
 from __future__ import annotations

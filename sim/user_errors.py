@@ -1,7 +1,7 @@
-"""Code of the scenario's author that the simulator calls, other than programs of hosts: properties, faults, how faults are drawn.
+"""Report errors in user code that runs outside hosts: properties, faults and fault generators.
 
-It may fail.  That says nothing about the system, so it is neither a violation nor a crash of a host: the run ends with an `AuthorError`,
-one sentence that says which part of the scenario, where in its author's code, and why.
+Such an error is neither a violation nor a host crash.  The run ends with an `AuthorError` that names the part of the scenario, the user's
+source line and the cause.
 """
 
 from __future__ import annotations
@@ -13,25 +13,25 @@ __all__ = ["AuthorError", "at", "told"]
 
 
 class AuthorError(ValueError):
-    """A part of a scenario failed: says which, where, and of what."""
+    """A property, fault or fault generator of the scenario failed."""
 
 
 def told(error: Exception) -> str:
-    """What was raised, and the author's line: neither ours nor the standard library's, if there is one."""
+    """Describe an exception on one line, with the innermost source line of user code if there is one."""
     try:
-        said = str(error)
-    except Exception:  # noqa: BLE001  # of the program
-        said = "whose text cannot be made"
-    # Ours are whole sentences.
-    what = said if isinstance(error, HistoryError) else f"{type(error).__name__}{f': {said}' if said else ''}"
+        text = str(error)
+    except Exception:  # noqa: BLE001  # `__str__` is user code
+        text = "whose text cannot be made"
+    # A HistoryError is already a complete sentence.
+    what = text if isinstance(error, HistoryError) else f"{type(error).__name__}{f': {text}' if said else ''}"
     frame = authored(error)
     where = at(f"{frame.filename}:{frame.lineno} in {frame.name}") if frame is not None else ""
-    # Of a specification, which is told with its line; or a complaint of a checker of ours about what the author gave it.
+    # Omit the location if the message already has it, or if a built-in checker rejected its input.
     if where in what or (isinstance(error, HistoryError) and frame is not None and is_checker(frame.filename)):
         where = ""
     return "; ".join([what + where, *map(str, getattr(error, "__notes__", ()))])
 
 
 def at(where: str) -> str:
-    """A place in brackets, if there is one."""
+    """Return ` (where)`, or "" if `where` is empty."""
     return f" ({where})" if where else ""

@@ -1,7 +1,7 @@
-"""Is a scenario well formed?  Asked once per class, before anything runs.
+"""Validate a scenario class once, before anything runs.
 
-Slips in a class body (`faults = faults.kills` without the call, one property instead of a list) otherwise surface deep inside a run,
-as exceptions that name none of the author's own lines; or never, as `fault = faults.kills()` does, with which nothing is ever struck.
+A mistake such as `faults = faults.kills` without the call would otherwise raise deep inside a run, far from the user's code.  A misspelling
+such as `fault = faults.kills()` would silently inject nothing.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from .scenario import Scenario
 __all__ = ["problems", "validated"]
 
 NEAR = 0.82
-"""From which similarity on (difflib's ratio) a name is taken for a misspelt one; `rules` and `roles` are at 0.8."""
+"""The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
 
 UNHARMED = ("name", "minimal")
-"""Declarations of which a misspelt one does no harm, while `names` is what anybody may call something of his own."""
+"""Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
 NAMES = ("roles", "phases", "keys", "killpoints")
 
@@ -34,7 +34,7 @@ _valid: WeakSet[type[Scenario]] = WeakSet()
 
 
 def validated(scenario: type[Scenario]) -> str | None:
-    """The first thing that is wrong with a scenario, as a sentence, or None."""
+    """Return a message for the first problem of a scenario, or None."""
     if scenario in _valid:
         return None
     problem = next(problems(scenario), None)
@@ -45,8 +45,8 @@ def validated(scenario: type[Scenario]) -> str | None:
 
 
 def problems(scenario: type[Scenario]) -> Iterator[str]:
-    """All that is wrong with a scenario, one sentence each."""
-    yield from _misspelt(scenario)
+    """Yield a message for each problem of a scenario."""
+    yield from _check_spelling(scenario)
     for attribute in ("hosts", "outsiders", "spares"):
         programs = getattr(scenario, attribute)
         if not isinstance(programs, Mapping):
@@ -55,7 +55,7 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
             for name, program in programs.items():
                 if not callable(program):
                     yield f"the program of {name!r} is an `async def` with one argument, the host, and not {_kind(program)}"
-    yield from _about_versions(scenario)
+    yield from _check_versions(scenario)
     if not scenario.hosts:
         yield "it has no hosts: set `hosts` to a mapping from names to programs"
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
@@ -79,7 +79,7 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
     if scenario.nemesis is not None and not callable(scenario.nemesis):
         yield f"`nemesis` is a function of a Context or one from killpoint.nemeses, and not {_kind(scenario.nemesis)}"
     for attribute in ("properties", "liveness"):
-        yield from _about_properties(attribute, getattr(scenario, attribute))
+        yield from _check_properties(attribute, getattr(scenario, attribute))
     for attribute in NAMES:
         names = getattr(scenario, attribute, ())
         if not isinstance(names, Sequence) or isinstance(names, str):
@@ -93,10 +93,10 @@ def problems(scenario: type[Scenario]) -> Iterator[str]:
             yield f"setting {name!r} is a sequence of values to draw from, the simplest first, and not {values!r}"
     yield from _misnamed_operations([*scenario.properties, *scenario.liveness], list(scenario.operations()))
     for name, spec in scenario.operations().items():
-        yield from _about_operation(name, spec.function, tuple(spec.arguments))
+        yield from _check_operation(name, spec.function, tuple(spec.arguments))
 
 
-def _about_versions(scenario: type[Scenario]) -> Iterator[str]:
+def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
     if not isinstance(scenario.versions, Mapping):
         yield f"`versions` maps names to programs by host, and is not {_kind(scenario.versions)}"
         return
@@ -106,18 +106,18 @@ def _about_versions(scenario: type[Scenario]) -> Iterator[str]:
             yield f"version {version!r} maps names of hosts to their programs, `async def`s with one argument, and not {programs!r}"
 
 
-def _misspelt(scenario: type[Scenario]) -> Iterator[str]:
-    """Attributes that are nearly called as one that scenarios declare; unlike a declaration they would be ignored without a word."""
+def _check_spelling(scenario: type[Scenario]) -> Iterator[str]:
+    """Report attributes that look like misspelt declarations, which would be silently ignored."""
     declared = [name for name in inspect.get_annotations(Scenario) if name not in UNHARMED]
     for kind in scenario.__mro__:
         for name, value in vars(kind).items():
-            meant = next((other for other in declared if _near(name, other)), None)
+            meant = next((other for other in declared if _is_similar(name, other)), None)
             if meant is not None and not hasattr(Scenario, name) and not _is_own(name, value):
                 yield f"`{name}` means nothing to a scenario: did you mean `{meant}`?  Else give it a name less like that one"
 
 
-def _near(name: str, declared: str) -> bool:
-    """Whether it is the singular, the same letters in another order, or begins alike and goes on much alike."""
+def _is_similar(name: str, declared: str) -> bool:
+    """Return True if `name` is the singular of `declared`, an anagram of it, or similar with the same first letter."""
     singular = declared.removesuffix("ies") + "y" if declared.endswith("ies") else declared.removesuffix("s")
     if name == singular or sorted(name) == sorted(declared):
         return True
@@ -125,12 +125,12 @@ def _near(name: str, declared: str) -> bool:
 
 
 def _is_own(name: str, value: object) -> bool:
-    """Whether an attribute is surely the author's own: a method, a class, or what no declaration is."""
+    """Return True if an attribute cannot be a misspelt declaration: it is a method, a class, a string or None."""
     defined = isinstance(value, property | staticmethod | classmethod) or getattr(value, "__name__", None) == name
     return defined or value is None or isinstance(value, str)
 
 
-def _about_properties(attribute: str, properties: object) -> Iterator[str]:
+def _check_properties(attribute: str, properties: object) -> Iterator[str]:
     if not isinstance(properties, Sequence):
         yield f"`{attribute}` is a list of properties, and not {_kind(properties)}"
         return
@@ -158,7 +158,7 @@ def _misnamed_operations(properties: Sequence[object], operations: Sequence[str]
             yield f"{type(prop).__name__} names the operation {name!r}, which does not exist; {hint}"
 
 
-def _about_operation(name: str, function: Callable[..., object], arguments: tuple[str, ...]) -> Iterator[str]:
+def _check_operation(name: str, function: Callable[..., object], arguments: tuple[str, ...]) -> Iterator[str]:
     if not inspect.iscoroutinefunction(function):
         yield f"operation {name} must be an `async def`"
         return

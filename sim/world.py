@@ -1,24 +1,21 @@
-"""The world: virtual time, one heap of events, and the machines that they happen to.
+"""The world: virtual time, a heap of pending events, and the machines.
 
-Events are ordered by an explicit key, **(time, kind, source, sequence number of that source)**, never by order of insertion, so that
-what happens does not depend on who asked first:
+Events are ordered by the key **(time, kind, source, sequence number)**, so a run does not depend on the order of insertion:
 
 ====  ==================  =======================================  =============================
 kind  event               source                                   sequence number
 ====  ==================  =======================================  =============================
 0     an action           (applied from outside, before all else)
-1     a fault ends        the action's place in the schedule       how many it has caused so far
+1     a fault ends        the action's position in the schedule    a counter of the world
 2     a message arrives   its sender                               the sender's count of sends
-3     a kernel's timer    the host                                 how many its world has set so far
-4     a host wakes        the host                                 -
-5     somebody looks      (from outside; changes nothing)          -
+3     a kernel timer      the host                                 a counter of the world
+4     a host wakes        the host                                 the host's wake-up ticket
+5     a `look_at` call    (from outside, changes nothing)          a counter of the world
 ====  ==================  =======================================  =============================
 
-Processing an event runs a **slice** of at most one host: everything in it that is runnable, until it waits for time or messages
-again.  Between events nothing moves, so `step`, `advance` and `run_until` are plain synchronous calls that work from a test, a
-debugger, a notebook, or inside another event loop, and several worlds can be stepped in turn.
-
-What happens is written down by `Chronicle`; who is meant, and what strikes at which boundary, is `Aim`'s business.
+An event usually runs a **slice** of one host: all its runnable tasks, until each waits for time or a message.  Nothing runs between events.
+`step`, `advance` and `run_until` are therefore plain synchronous calls.  They work in a test, a debugger, a notebook or another event loop,
+and several worlds can be stepped in turn.
 """
 
 from __future__ import annotations
@@ -68,10 +65,10 @@ __all__ = ["World"]
 FAULT_ENDS, TIMER, WAKE, LOOK = 1, 3, 4, 5
 
 MAX_EVENTS = 3_000_000
-"""A run with more events than this is stopped: something floods."""
+"""The event limit.  A run that exceeds it is stopped and reported as a flood."""
 
 COLLECT_EVERY = 2048
-"""Blocks of the digest between two garbage collections within a run: a fixed point, since collections can run `__del__`."""
+"""The number of digest blocks between garbage collections in a run.  Collections can run `__del__`, so their timing must be fixed."""
 
 _WITHIN = "a world cannot be stepped from within one of its own hosts"
 
@@ -79,12 +76,26 @@ Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
 
 
 class World:
-    """A simulated world.
+    """A simulated network of machines with a virtual clock.
 
-    `programs` are the system's hosts; `clients` and `outsiders` are hosts that faults spare unless aimed at.  `noise` decides
-    everything random; `tolerates` is how many system hosts may be impaired at once (None: any number).  `uptime` is for how many seconds,
-    at most, machines have been on; with 0 all their clocks begin with the world, and are the same.
-    `persistence` is the model of the disks (`fs/models.py`).
+    A world holds three helpers and forwards their attributes under the same names.  `event_log` records events and feeds monitors.
+    `targeting` resolves fault targets and injects armed faults.  `membership` adds, removes and upgrades hosts.
+
+    Args:
+        programs: The program of each system host, by name.
+        clients: The programs of client hosts.  Faults affect them only if they are targeted by name.
+        outsiders: The programs of external hosts, which faults treat like clients.
+        spares: The programs of hosts that start only when they are added.
+        seed: The seed of all random decisions.
+        noise: The source of message, task and disk noise.  The default is no noise.
+        settings: The values that programs read from `host.settings`.
+        tolerates: How many system hosts may be impaired at once, or None for any number.
+        uptime: The longest uptime of a machine at the start, in seconds.  With 0, all monotonic clocks equal the world's time.
+        persistence: The disk model (see `fs/models.py`).
+        trace: Record the full trace.
+
+    Raises:
+        ValueError: Two hosts have the same name.
     """
 
     __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped")
@@ -161,7 +172,7 @@ class World:
         self.system: tuple[str, ...] = tuple(programs)
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
-        """What will happen, as a heap."""
+        """The pending events."""
         self._dead: list[tuple[Machine, Engine]] = []
         self._buried = False
         self.estate: Estate = Estate()
@@ -188,7 +199,7 @@ class World:
         open_worlds.add(self)
 
     def boot(self) -> None:
-        """Start every host; their programs run once time is let pass."""
+        """Start every host except the spares.  Their programs run when the world is stepped."""
         for machine in self.machines.values():
             if machine.role != SPARE:
                 self.start(machine)
@@ -212,24 +223,24 @@ class World:
     # -- stepping ---------------------------------------------------------------------------------
 
     def step(self) -> bool:
-        """Process one event.  False if there is none, or the run was stopped."""
+        """Process one event.  Return False if there is none or the run has stopped."""
         with self.drive:
             return self._step(inf)
-        return False  # the watchdog broke it off
+        return False  # the watchdog interrupted the step
 
     def advance(self, seconds: float) -> None:
-        """Let virtual time pass: process every event up to and including that instant."""
+        """Advance virtual time by `seconds`, processing every event up to and including the new time."""
         until = self.now + seconds
         with self.drive:
             self.run_to(until, last=True)
 
     def advance_before(self, time: float) -> None:
-        """Process every event strictly before `time`, then set the clock to it: an action at `time` comes next."""
+        """Process every event strictly before `time`, then set the clock to `time`."""
         with self.drive:
             self.run_to(time)
 
     def run_until(self, predicate: Callable[[], bool], *, within: float) -> bool:
-        """Process events until the predicate holds, at most `within` virtual seconds.  True if it held."""
+        """Process events until `predicate()` is true, for at most `within` virtual seconds.  Return whether it became true."""
         until = self.now + within
         with self.drive:
             while not predicate():
@@ -242,13 +253,13 @@ class World:
         return predicate()
 
     def settle(self, *, within: float = 60.0) -> bool:
-        """Process events until no message is under way and no host has anything left to do but sleep.  True if it settled."""
+        """Process events until no message is in flight and all hosts are waiting.  Return False if `within` seconds pass first."""
         return self.run_until(lambda: not any(entry[1] == ARRIVAL or entry[0] <= self.now for entry in self.heap), within=within)
 
     def run_to(self, until: float, *, last: bool = False) -> None:
-        """For whoever drives the world already: process every event before an instant, then set the clock to it.
+        """Process every event before `until`, then set the clock to it.  The caller must have entered `drive`.
 
-        Those of the instant itself are processed as well if they are to come `last`.
+        If `last` is true, also process the events at exactly `until`.
         """
         if self.running is not None:
             raise RuntimeError(_WITHIN)
@@ -261,7 +272,7 @@ class World:
             self.now = time
             entry[4](entry[5])
             if len(entries) >= BLOCK:
-                self._digest()
+                self._flush_digest()
         if until > self.now and not self.stopped:
             self.now = until
 
@@ -275,19 +286,19 @@ class World:
         self.now = entry[0]
         entry[4](entry[5])
         if len(self.event_log.digest.entries) >= BLOCK:
-            self._digest()
+            self._flush_digest()
         return True
 
-    def _digest(self) -> None:
-        """Digest what has been noted; now and then collect garbage, and see whether this will ever end."""
+    def _flush_digest(self) -> None:
+        """Flush the digest, collect garbage at fixed intervals, and enforce the event limit."""
         self.event_log.digest.flush()
         if len(self.event_log.digest.blocks) % COLLECT_EVERY == 0:
             self.collections += 1
             collect(self)
         if max(self.event_log.index, len(self.event_log.digest.blocks) * BLOCK) > MAX_EVENTS:
-            self._give_up()
+            self._stop_flood()
 
-    def _give_up(self) -> None:
+    def _stop_flood(self) -> None:
         busiest = max(self.machines.values(), key=lambda machine: (machine.sends + machine.wake_ticket, machine.name))
         where = busiest.engine.where() if busiest.engine is not None else ""
         message = f"the run was ended after {MAX_EVENTS:,} events: something floods; {busiest.name} sent and slept most"
@@ -295,28 +306,28 @@ class World:
         self.stopped = True
 
     def look_at(self, time: float, look: Callable[[], None]) -> None:
-        """Call `look` once everything up to and including `time` has happened; it must not change anything."""
+        """Call `look` after all events up to and including `time`.  It must not change the world."""
         self._looks += 1
         heappush(self.heap, (time, LOOK, 0, self._looks, self._end, look))
 
     # -- the heap ---------------------------------------------------------------------------------
 
     def schedule_delivery(self, time: float, source: int, sequence: float, message: Delivery, target: Machine) -> None:
-        """A message will arrive."""
+        """Schedule the arrival of a message at `time`."""
         heappush(self.heap, (time, ARRIVAL, source, sequence, self.network.arrive, (message, target)))
 
     def schedule_timer(self, time: float, machine: Machine, call: Callable[[], None]) -> None:
-        """A kernel has something to do later."""
+        """Schedule `call` at `time` as a kernel timer of `machine`."""
         self._timers += 1
         heappush(self.heap, (time, TIMER, machine.index, self._timers, self._end, call))
 
     def schedule_end(self, time: float, action: int, end: Callable[[], None]) -> None:
-        """A fault will end."""
+        """Schedule `end` at `time` to end the fault of action number `action`."""
         self._ends += 1
         heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, self.fault_ends.track(self, end)))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
-        """The fault that is striking now will end after `duration` seconds, or with the calm phase if that is 0."""
+        """Call `end` to end the fault being injected: after `duration` seconds, or at the recovery phase if `duration` is 0."""
         guarded = partial(end_fault, self.striking, end, self)
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
@@ -324,7 +335,7 @@ class World:
             self._at_calm.append((self.strike_action, self.fault_ends.track(self, guarded)))
 
     def tell(self, host: str, body: Value) -> None:
-        """Send a host a message from outside the world, which arrives at once."""
+        """Send a host a message from outside the simulation.  It arrives without delay."""
         machine = self.machines[host]
         self._ends += 1
         message = Delivery("world", host, body, 0, 0, self.event_log.index, self.now)
@@ -336,11 +347,11 @@ class World:
 
     @property
     def troubled(self) -> bool:
-        """Whether a fault has not ended."""
+        """True while any fault is active."""
         return bool(self._at_calm) or any(entry[1] == FAULT_ENDS for entry in self.heap)
 
     def end_faults(self) -> None:
-        """Let every fault that has not ended end now, in the order in which they would have; also what comes of that, such as restarts."""
+        """End all active faults now, in their scheduled order, including any later stages that they schedule."""
         with self.drive:
             while ending := sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS):
                 self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS]
@@ -376,12 +387,12 @@ class World:
             self.run(machine)
 
     def run(self, machine: Machine) -> None:
-        """Run one slice of a host, and note when it wants to be woken."""
+        """Run one slice of a host and schedule its next wake-up."""
         engine = machine.engine
         if engine is None or machine.paused:
             return
         if self.running is not None:
-            # Within another host's slice, as when a fault at its boundary resumes this one: as soon as that slice is over.
+            # Slices do not nest.  If another host is running, run this one right after it.
             self.wake(machine, self.now)
             return
         clock = machine.clock
@@ -391,8 +402,8 @@ class World:
         self.slices += 1
         try:
             deadline = engine.slice()
-        except BaseException as error:  # noqa: BLE001  # of the event loop, not of the program in it
-            self._broken(machine, engine, error)
+        except BaseException as error:  # noqa: BLE001  # raised by the event loop, not by the program
+            self._handle_slice_error(machine, engine, error)
             return
         self.running = None
         if watchdog.alarmed and self.drive.check():
@@ -407,7 +418,7 @@ class World:
         if clock.blocked or machine.slow:
             stand_still(self, machine)
         if engine.finished:
-            self._exited(machine, engine.error())
+            self._on_exit(machine, engine.error())
         elif deadline != machine.bound or machine.wake_at == inf:
             machine.bound = deadline
             moment = clock.in_world(deadline)
@@ -415,13 +426,13 @@ class World:
                 self.wake(machine, moment)
 
     def exit_now(self, machine: Machine, why: str) -> None:
-        """A program has ended its process on the spot."""
+        """Record that a program ended its process abruptly, and stop the host."""
         if machine.alive:
             self.crash(machine, "Exit", why, "", ())
             self._stop(machine)
 
-    def _broken(self, machine: Machine, engine: Engine, error: BaseException) -> None:
-        """A slice did not end by itself: the host spins, was broken off or interrupted, or its program damaged its event loop."""
+    def _handle_slice_error(self, machine: Machine, engine: Engine, error: BaseException) -> None:
+        """Handle a slice that raised: a livelock, a watchdog timeout, an interrupt, or a damaged event loop."""
         self.running = None
         cause = self.drive.culprit(error.__cause__ or error)
         if isinstance(error, LivelockError):
@@ -435,13 +446,13 @@ class World:
             self._stop(machine)
 
     def wake(self, machine: Machine, deadline: float) -> None:
-        """Plan the next slice of a host."""
+        """Schedule the next slice of a host at `deadline`, replacing any earlier wake-up."""
         machine.wake_at = deadline
         machine.wake_ticket += 1
         if deadline < inf:
-            heappush(self.heap, (deadline, WAKE, machine.index, machine.wake_ticket, self._woken, (machine, machine.wake_ticket)))
+            heappush(self.heap, (deadline, WAKE, machine.index, machine.wake_ticket, self._on_wake, (machine, machine.wake_ticket)))
 
-    def _woken(self, item: tuple[Machine, int]) -> None:
+    def _on_wake(self, item: tuple[Machine, int]) -> None:
         machine, ticket = item
         if machine.wake_ticket != ticket:
             return
@@ -451,7 +462,7 @@ class World:
             return
         deadline = engine.next_deadline()
         if deadline > -inf:
-            # It may have moved since this wake-up was planned; asking costs, so only now.
+            # The deadline may have moved since the wake-up was scheduled.  Computing it is slow, so it is checked only here.
             deadline = machine.clock.in_world(deadline)
             if deadline > self.now:
                 self.wake(machine, deadline)
@@ -459,19 +470,25 @@ class World:
         self.note((4, self.now, machine.index))
         self.run(machine)
 
-    # -- life and death ---------------------------------------------------------------------------
+    # -- starting and stopping hosts --------------------------------------------------------------
 
     def start(self, machine: Machine) -> None:
-        """Begin the first program of a machine."""
+        """Start a machine's program for the first time."""
         machine.boot()
         self.event_log.emit("start", machine.name, None, {"incarnation": machine.incarnation})
         self.wake(machine, self.now)
 
     def kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str:
-        """Stop a host for ever where it stands.
+        """Kill a live host's process without running any of its cleanup code.
 
-        Without `keep` only the process dies: peers' messages are lost, the disk keeps what was written.  With it the machine
-        loses power and the disk keeps what `keep` says (see `fs/power_loss.py`).  Returns what to tell people about the disk.
+        Args:
+            machine: The host to kill.
+            keep: If None, only the process dies and the disk loses nothing.  Otherwise the machine loses power, and `keep` selects the
+                unsynced changes that survive (see `fs/power_loss.py`).
+            cause: The index of the event that caused the kill.
+
+        Returns:
+            A description of the surviving changes for reports, or "" if there was no power loss.
         """
         assert machine.alive
         kept = ""
@@ -504,21 +521,21 @@ class World:
         self.on_death(machine)
 
     def restart(self, machine: Machine, cause: int | None = None) -> None:
-        """Begin the program of a dead host again, with what its disk kept."""
+        """Restart the program of a dead host on its existing disk.  Do nothing for a live, spare or removed host."""
         if not machine.alive and machine.role not in (SPARE, REMOVED):
             machine.boot()
             self.event_log.emit("restart", machine.name, cause, {"incarnation": machine.incarnation})
             self.wake(machine, self.now)
 
     def pause(self, machine: Machine, cause: int | None = None) -> None:
-        """Stop a host as SIGSTOP does: messages wait, time passes."""
+        """Pause a host like SIGSTOP.  Its clocks keep running, and messages to it are queued."""
         machine.paused = True
         if self.running is machine and machine.engine is not None:
             machine.engine.suspend(self.trap)
         self.event_log.emit("pause", machine.name, cause, {})
 
     def resume(self, machine: Machine, cause: int | None = None) -> None:
-        """Let a paused host go on: it sees the time that passed and the messages that waited."""
+        """Resume a paused host and deliver its queued messages."""
         if machine.paused:
             machine.paused = False
             self.event_log.emit("resume", machine.name, cause, {})
@@ -528,7 +545,7 @@ class World:
             if machine.engine is not None:
                 self.wake(machine, max(self.now, machine.clock.in_world(machine.engine.next_deadline())))
 
-    def _exited(self, machine: Machine, error: BaseException | None) -> None:
+    def _on_exit(self, machine: Machine, error: BaseException | None) -> None:
         if machine.stack is not None:
             machine.stack.process_ended()
         if error is None:
@@ -543,11 +560,11 @@ class World:
         self._stop(machine)
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
-        """Node code failed in a way that nobody declared: the run has an invalid verdict."""
+        """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
         self.incident("crash", machine.name, error=error, message=message, where=where, traceback=tuple(lines))
 
     def bury(self) -> None:
-        """Free every dead program, and the living ones: the run is over and nothing of it will be stepped again."""
+        """Tear down the programs of all hosts, dead or alive.  The world cannot be stepped afterwards."""
         if self._buried:
             return
         self.stopped = True
@@ -560,17 +577,17 @@ class World:
         self._buried = True
 
     def dissolve(self) -> None:
-        """Let nothing of a buried world hold it: it is freed with the last reference from outside, and not by a later collection."""
+        """Break the reference cycles of a world after `bury`, so that it is freed without a garbage collection."""
         for machine in self.machines.values():
             machine.dissolve()
         self.network.dissolve()
         self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
         self.on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)
-        self.drive = nullcontext()  # type: ignore[assignment]  # nothing will ever happen in it
+        self.drive = nullcontext()  # type: ignore[assignment]  # the world never runs again
 
     def __del__(self) -> None:
-        # A world that is merely dropped is buried before its programs are freed, so that what they then do is fenced and silent.
-        # The collector finalises older objects first, and a world is older than its programs.
+        # Tear down a dropped world before its programs are freed, so that their cleanup code is fenced.  This works because the collector
+        # finalizes older objects first.
         if self._dead or any(machine.engine is not None for machine in self.machines.values()):
             self.bury()

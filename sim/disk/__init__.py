@@ -18,7 +18,7 @@ from ..fs.power_loss import parse_keep
 __all__ = ["BLOCK", "CAPACITY", "SECTOR", "DiskImage", "Inode", "parse_keep"]
 
 CAPACITY = 128 * 2**20
-"""Bytes that a disk holds: a program that fills it finds it full, as it would for real, long before the simulator's memory is."""
+"""The capacity of a disk in bytes.  A runaway program gets ENOSPC long before the simulator runs out of memory."""
 
 
 class DiskImage(FileSystem):

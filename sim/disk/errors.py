@@ -1,6 +1,6 @@
-"""Trouble with a disk: what faults do to the operations of one machine's disk while they last.
+"""The effects of active faults on the operations of one machine's disk.
 
-Errors are raised as Python raises them, `OSError` with its `errno`, so that a program may handle them as it would for real.
+Failures are raised as `OSError` with an `errno`, so programs can handle them as they would on a real disk.
 """
 
 from __future__ import annotations
@@ -13,17 +13,23 @@ import msgspec
 __all__ = ["DiskTrouble", "DiskTroubles"]
 
 _FAILURES = {
-    "full": (errno.ENOSPC, ("mkdir",)),  # and what is written where there is nothing yet; see `DiskTroubles.full`
+    "full": (errno.ENOSPC, ("mkdir",)),  # writes that need new space also fail; see `DiskTroubles.full`
     "read": (errno.EIO, ("read",)),
     "write": (errno.EIO, ("write", "append", "truncate")),
     "fsync": (errno.EIO, ("fsync", "fsync_directory")),
 }
-"""What may fail, how, and which operations do."""
+"""For each kind of failure, its errno and the operations that it affects."""
 
 
 class DiskTrouble(msgspec.Struct, frozen=True):
-    """What one fault does: seconds that each operation takes longer, what fails, whether syncing is a lie, and how many bytes too far
-    writes go."""
+    """The effect of one disk fault.
+
+    Attributes:
+        slow: Extra seconds per operation.
+        fails: The kind of failure: `full`, `read`, `write`, `fsync`, or "" for none.
+        lies: Whether `fsync` succeeds without syncing.
+        astray: The offset in bytes that is added to each write.
+    """
 
     slow: float = 0.0
     fails: str = ""
@@ -32,7 +38,7 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 
 
 class DiskTroubles:
-    """All the trouble of one machine's disk; `there` is false while there is none."""
+    """The combined effect of the active faults on one disk.  `there` is True while any is active."""
 
     __slots__ = ("_fails", "_troubles", "astray", "full", "lies", "refused", "slow", "there")
 
@@ -45,17 +51,17 @@ class DiskTroubles:
         """The numbers of the files that have run out of space since the disk became full."""
 
     def add(self, trouble: DiskTrouble) -> None:
-        """One more."""
+        """Activate the effect of a fault."""
         self._troubles.append(trouble)
         self._combine()
 
     def remove(self, trouble: DiskTrouble) -> None:
-        """One less."""
+        """Deactivate the effect of a fault."""
         self._troubles.remove(trouble)
         self._combine()
 
     def error(self, operation: str) -> int | None:
-        """The `errno` with which an operation fails now, if it does."""
+        """Return the errno with which `operation` fails now, or None."""
         for fails, (number, operations) in _FAILURES.items():
             if fails in self._fails and operation in operations:
                 return number

@@ -1,15 +1,17 @@
-"""The kinds of fault that every scenario can use.
+"""The built-in kinds of fault, and the mixes that draw them.
 
-Each kind is a noun, names the real event that it models and says what may still be asserted while it lasts.  Targets are hosts by
-name, or a role such as `leader`, resolved when the fault strikes; what befalls single hosts can also befall a `minority`, a `majority` or
-`all` of the system, or a number of its hosts, at the same moment.  A fault that would impair more hosts than the system promises to
-survive is over budget and does nothing; that is decided at the moment of striking, so that moving actions about (as shrinking does)
-cannot make an illegal pair out of two legal faults.
+Each class models a real event.  Its `target` is a host name or a role such as `leader`, resolved at injection time.  Most faults of single
+hosts also accept `minority`, `majority`, `all` or a number of hosts.
 
-`kills()`, `partitions()`, ... are **mixes**: how a generator draws faults of a kind (`sim/mix.py`).  Mixes are joined with `|`.  Kinds that
-trouble messages stand in `packet.py`, those of disks in `disk.py`, of clocks in `clock.py`, partitions in
-`partition.py`, what befalls a process or its machine besides dying in `process.py`,
-and changes of the configuration in `membership.py`.
+In a quorum-safe run, a fault that would impair more hosts than the system tolerates is over budget and does nothing.  This is decided at
+injection time, so moving actions during shrinking cannot break the budget.
+
+Functions such as `kills()` and `partitions()` return **mixes**, which tell the generator how to draw faults.  Join them with `|` and assign
+the result to a scenario's `faults`.
+
+Example:
+    >>> list((kills() | pauses()).names())
+    ['kill', 'pause']
 """
 
 from __future__ import annotations
@@ -89,7 +91,7 @@ __all__ += ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
 
 
 def every(cast: Cast) -> FaultMix:
-    """All kinds at once, as far as a scenario has what they need."""
+    """Return a mix of all built-in kinds that apply to the scenario described by `cast`."""
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
     mixes += [memory_limits(), bit_rot(), misdirected_writes(), truncated_files(), removals(), rolling_restarts()]
@@ -100,10 +102,14 @@ def every(cast: Cast) -> FaultMix:
 
 
 def chosen(names: str, cast: Cast) -> FaultMix:
-    """`all`, or kinds by name, with commas between.
+    """Return a mix of the named kinds.
+
+    Args:
+        names: `all`, or kind names separated by commas.
+        cast: The scenario's hosts, roles and keys, from `Scenario.cast`.
 
     Raises:
-        FaultError: there is no such kind, or the scenario has not what it needs.
+        FaultError: A kind does not exist or does not apply to the scenario.
     """
     mix = every(cast)
     if names == "all":

@@ -1,8 +1,7 @@
-"""Kinds of fault of one host's clock.
+"""Faults of a host's clocks.
 
-What a program reads of the time is not what it is: all safety properties may be asserted that the protocol does not rest on clocks.  None
-of them impairs a host in the sense of the budget.  The wall clock (`time.time`, `datetime.now`) may be set at any moment; the monotonic
-clock (`time.monotonic`, trio's sleeps and time-outs) never jumps, but it drifts.
+Every safety property that does not depend on clocks must still hold.  These faults do not count against the budget.  The wall clock
+(`time.time`, `datetime.now`) can jump at any moment.  The monotonic clock (`time.monotonic`, trio's sleeps and timeouts) can only drift.
 """
 
 from __future__ import annotations
@@ -23,24 +22,24 @@ __all__ = ["ClockDrift", "ClockFreeze", "ClockJump", "ClockSkew", "ClockStrobe",
 
 
 class _Clock(Fault, frozen=True):
-    """What they have in common; `duration` is how long it lasts."""
+    """The base class of clock faults."""
 
     target: str
 
     def strike(self, world: World) -> FaultOutcome:
-        """Disturb the target's clock, whether its program dies meanwhile or not."""
+        """Disturb the target's clock.  The effect outlasts a restart of its program."""
         machines = world.resolve_several(self.target, world.strike_action)
         for machine in machines:
             self.disturb(world, machine)
         return FaultOutcome("struck", tuple(machine.name for machine in machines)) if machines else FaultOutcome("nothing")
 
     def disturb(self, world: World, machine: Machine) -> None:
-        """What it does to the clock."""
+        """Apply the fault to one machine's clock."""
         raise NotImplementedError
 
 
 class _Seconds(_Clock, frozen=True):
-    """The wall clock is wrong by a number of seconds, ahead if it is positive."""
+    """The base class of faults that shift the wall clock by `seconds`.  Positive values move it ahead."""
 
     for_real: ClassVar[bool] = True
     seconds: float = 1.0
@@ -50,32 +49,32 @@ class _Seconds(_Clock, frozen=True):
             raise ValueError(f"seconds is {self.seconds!r}: it must be finite, and not 0")
 
     def describe(self) -> str:
-        """`clock-skew n1, 5 s ahead`."""
+        """Return a description such as `clock-skew n1, 5 s ahead`."""
         return f"{self.kind()} {self.target}, {abs(self.seconds):g} s {'ahead' if self.seconds > 0 else 'behind'}"
 
 
 class ClockSkew(_Seconds, frozen=True):
-    """The wall clock is wrong by `seconds` (a machine that was set by hand, a time server that lies), and then right again."""
+    """The wall clock is off by `seconds` until the fault ends (a manual change, a faulty time server)."""
 
     def disturb(self, world: World, machine: Machine) -> None:
-        """Set it wrong, and right after `duration`."""
+        """Shift the clock, and shift it back after `duration`."""
         machine.clock.offset += self.seconds
-        world.end_later(self.duration, lambda: _set(machine, -self.seconds))
+        world.end_later(self.duration, lambda: _shift_wall_clock(machine, -self.seconds))
 
 
 class ClockJump(_Seconds, frozen=True):
-    """The wall clock jumps by `seconds`, ahead or back, and stays there (a leap second, a step of the time daemon).
+    """The wall clock jumps by `seconds` and is never corrected (a leap second, a step of the time daemon).
 
-    `duration` means nothing.
+    `duration` is ignored.
     """
 
     def disturb(self, world: World, machine: Machine) -> None:  # noqa: ARG002  # the interface of these kinds
-        """Set it."""
-        _set(machine, self.seconds)
+        """Shift the clock permanently."""
+        _shift_wall_clock(machine, self.seconds)
 
 
 class ClockStrobe(_Seconds, frozen=True):
-    """The wall clock jumps to `seconds` ahead and back again, every `period` seconds (two time daemons that disagree)."""
+    """The wall clock alternates between correct and `seconds` off, every `period` seconds (two competing time daemons)."""
 
     period: float = 0.05
 
@@ -85,38 +84,39 @@ class ClockStrobe(_Seconds, frozen=True):
             raise ValueError(f"period is {self.period!r}: it must be at least 0.001, and finite")
 
     def disturb(self, world: World, machine: Machine) -> None:
-        """Flip it until `duration` is over."""
+        """Toggle the shift until the fault ends."""
         wrong = [False]
         over = [False]
 
         def flip() -> None:
             if not over[0]:
                 wrong[0] = not wrong[0]
-                _set(machine, self.seconds if wrong[0] else -self.seconds)
+                _shift_wall_clock(machine, self.seconds if wrong[0] else -self.seconds)
                 world.schedule_timer(world.now + self.period, machine, flip)
 
         def end() -> None:
             over[0] = True
             if wrong[0]:
-                _set(machine, -self.seconds)
+                _shift_wall_clock(machine, -self.seconds)
 
         flip()
         world.end_later(self.duration, end)
 
 
 class ClockFreeze(_Clock, frozen=True):
-    """The wall clock stands still (a suspended time source, a virtual machine that was resumed), and then has the right time again."""
+    """The wall clock stops until the fault ends, then jumps to the correct time (a suspended virtual machine)."""
 
     def disturb(self, world: World, machine: Machine) -> None:
-        """Stop it for `duration`."""
+        """Freeze the wall clock for `duration`."""
         machine.clock.freeze()
         world.end_later(self.duration, machine.clock.thaw)
 
 
 class ClockDrift(_Clock, frozen=True):
-    """Both clocks run at another `rate` (a bad oscillator): at 1.1 time-outs come a tenth too early, at 0.9 leases last too long.
+    """All clocks of a host run at `rate` times the normal speed (a bad oscillator).
 
-    When it ends the clocks run at the right rate again, and are as far off as they have come.
+    At 1.1 timeouts fire early, and at 0.9 leases last too long.  When the fault ends the rate returns to normal, but the accumulated error
+    remains.
     """
 
     rate: float = 1.1
@@ -126,21 +126,21 @@ class ClockDrift(_Clock, frozen=True):
             raise ValueError(f"rate is {self.rate!r}: it must be from 0.01 to 100, and not 1")
 
     def describe(self) -> str:
-        """`clock-drift n1, at 1.1 times the speed`."""
+        """Return a description such as `clock-drift n1, at 1.1 times the speed`."""
         return f"{self.kind()} {self.target}, at {self.rate:g} times the speed"
 
     def disturb(self, world: World, machine: Machine) -> None:
-        """Run at the other rate for `duration`; of several drifts the last one counts."""
+        """Change the rate for `duration`.  If drifts overlap, the latest change applies."""
         drift(world, machine, self.rate)
         world.end_later(self.duration, lambda: drift(world, machine, 1.0))
 
 
-def _set(machine: Machine, seconds: float) -> None:
+def _shift_wall_clock(machine: Machine, seconds: float) -> None:
     machine.clock.offset += seconds
 
 
 def clocks() -> FaultMix:
-    """Wall clocks are skewed, jump, strobe or stand still; clocks drift."""
+    """Return a mix of `ClockSkew`, `ClockJump`, `ClockStrobe`, `ClockFreeze` and `ClockDrift` faults."""
 
     def amount(random: Random) -> float:
         return round(float(random.choice([-1, 1]) * 0.01 * 100_000.0 ** random.random()), 3)

@@ -20,7 +20,7 @@ __all__ = ["Kill", "PowerLoss", "kills", "outages", "power_losses"]
 
 
 class _Stop(Fault, frozen=True):
-    """What killing and losing power have in common; `duration` is how long the host stays down."""
+    """The base class of `Kill` and `PowerLoss`.  `duration` is how long the host stays down."""
 
     tags: ClassVar[Collection[str]] = ("crash",)
     for_real: ClassVar[bool] = True
@@ -30,7 +30,7 @@ class _Stop(Fault, frozen=True):
         raise NotImplementedError
 
     def strike(self, world: World) -> FaultOutcome:
-        """Stop the host, or several; restart them after `duration`."""
+        """Stop the targeted hosts and restart them after `duration`."""
 
         def stop(machine: Machine) -> str:
             kept = world.kill(machine, keep=self._keep(), cause=world.strike_index)
@@ -41,10 +41,10 @@ class _Stop(Fault, frozen=True):
 
 
 class Kill(_Stop, frozen=True):
-    """The process dies where it stands (SIGKILL, an out-of-memory kill); the kernel survives, so the disk loses nothing.
+    """The process dies at once (SIGKILL, an out-of-memory kill).  The kernel survives, so the disk loses nothing.
 
-    No clean-up code runs.  Messages to it are lost until it is restarted, after `duration` seconds.  Every safety property and
-    durability may be asserted; progress while no more hosts are down than the system tolerates.
+    No cleanup code runs.  Messages to the host are lost until it restarts after `duration` seconds.  Safety and durability must still hold.
+    Progress must hold while no more hosts are down than the system tolerates.
     """
 
     def _keep(self) -> str | None:
@@ -52,11 +52,17 @@ class Kill(_Stop, frozen=True):
 
 
 class PowerLoss(_Stop, frozen=True):
-    """The machine loses power: the process dies, and of what was written but not synced the disk keeps only what `keep` says.
+    """The machine loses power: the process dies, and unsynced disk changes may be lost.
 
-    `keep` is `none`, `all`, `prefix:N`, `subset:N` (a pseudo-random half) or `units:N,N,...`, in units of 512-byte sectors and
-    directory operations.  With `zeros` names and lengths survive, and appended data reads as zeros; with `zeros:N` only its last N units
-    do.  Everything that was acknowledged after an fsync must still be there.
+    Unsynced changes are counted in units.  A unit is a 512-byte sector or a directory operation.  `keep` selects the units that survive:
+
+    - `none` or `all`.
+    - `prefix:N`: the first N units.
+    - `subset:N`: a pseudo-random half, chosen by the seed N.
+    - `units:N,N,...`: the listed units.
+    - `zeros`: names and lengths survive, but appended data reads as zeros.  With `zeros:N`, only the last N data units do.
+
+    Everything that was acknowledged after an fsync must survive.
     """
 
     keep: str = "none"
@@ -69,12 +75,13 @@ class PowerLoss(_Stop, frozen=True):
 
 
 def kills() -> FaultMix:
-    """Processes die and are restarted."""
+    """Return a mix of `Kill` faults."""
     return FaultMix([("kill", lambda random, cast: Kill(target=target_of(random, cast), duration=downtime_of(random)))])
 
 
 def power_losses() -> FaultMix:
-    """Machines lose power; what the disk keeps is drawn: nothing, lengths without data, a prefix (often all of it) or a random half."""
+    """Return a mix of `PowerLoss` faults.  The disk keeps nothing, lengths without data, a prefix or a random half of its unsynced changes.
+    """
 
     def draw(random: Random, cast: Cast) -> Fault:
         units, subset = random.randrange(6), random.randrange(2**16)
@@ -85,7 +92,7 @@ def power_losses() -> FaultMix:
 
 
 def outages() -> FaultMix:
-    """Several hosts die, or lose power, at the same moment: a rack, a room, a bad release."""
+    """Return a mix of kills and power losses that hit several hosts at once, as when a rack fails."""
 
     def kill(random: Random, _cast: Cast) -> Fault:
         return Kill(target=random.choice(["minority", "majority", "all"]), duration=downtime_of(random))

@@ -1,10 +1,9 @@
-"""Kinds of fault of one host's disk.
+"""Faults of a host's disk.  `PowerLoss` is in `crash.py`.
 
-A program may handle the errors that they raise, as it would for real (`OSError` with its `errno`); who does not handle them crashes,
-and `NoCrash` says where.  Power losses and what they tear stand in `__init__.py`.
+Errors are raised as `OSError` with an `errno`.  A program that does not handle them crashes, and `NoCrash` reports the line.
 
-A host whose disk is in trouble counts as impaired while that lasts, and one whose disk lied, rotted or lost what it was to sync counts
-to the end of the run: what a majority has may be gone if each of its members forgets in turn.
+A host counts as impaired while a disk fault is active.  If the fault can destroy durable data, the host stays impaired for the rest of the
+run.  Otherwise the members of a majority could lose the same data one after another.
 """
 
 from __future__ import annotations
@@ -31,16 +30,16 @@ __all__ += ["bit_rot", "disk_errors", "fsync_errors", "full_disks", "lost_fsyncs
 
 
 class _Disk(Fault, frozen=True):
-    """What they have in common; `duration` is how long it lasts."""
+    """The base class of disk faults that last for `duration` seconds."""
 
     target: str
 
     def trouble(self) -> DiskTrouble:
-        """What it does to the disk."""
+        """Return the fault's effect on disk operations."""
         raise NotImplementedError
 
     def strike(self, world: World) -> FaultOutcome:
-        """Trouble the target's disk for `duration` seconds, whether its program dies meanwhile or not."""
+        """Apply the effect to the target's disk for `duration` seconds.  It outlasts a restart of the program."""
         trouble = self.trouble()
 
         def begin(machine: Machine) -> None:
@@ -52,9 +51,10 @@ class _Disk(Fault, frozen=True):
 
 
 class Scar(Fault, frozen=True):
-    """What is wrong with a file from one moment on, for good; `place` chooses where, in `file` if that is given.
+    """The base class of faults that damage a file permanently.
 
-    Places are counted around, and a negative one from the end.
+    `file` restricts the damage to one file.  `place` selects the position, modulo the number of positions, so a negative value counts from
+    the end.
     """
 
     for_real: ClassVar[bool] = True
@@ -63,24 +63,24 @@ class Scar(Fault, frozen=True):
     file: str = ""
 
     def places(self, files: Mapping[str, int]) -> int:
-        """How many places there are in these files, of which the sizes are given."""
+        """Return the number of positions that can be damaged.  `files` maps paths to sizes."""
         raise NotImplementedError
 
     def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
-        """Damage one of these files, all of which have content, and say what was damaged."""
+        """Damage one of `files`, none of which is empty, and return a description of the damage."""
         raise NotImplementedError
 
     def choice(self, disk: DiskImage) -> dict[str, int]:
-        """The files that it may damage, and their sizes."""
+        """Return the sizes of the files that this fault can damage, by path."""
         return {path: size for path, size in disk.files().items() if size and self.file in ("", path)}
 
     def from_end(self, disk: DiskImage) -> Self:
-        """The same damage, with its place counted from the end: there it stays when what was written before it changes."""
+        """Return the same fault with `place` counted from the end, so that it is unaffected by changes to earlier data."""
         places = self.places(self.choice(disk))
         return msgspec.structs.replace(self, place=self.place % places - places) if places else self
 
     def strike(self, world: World) -> FaultOutcome:
-        """Damage the target's disk; nothing happens to an empty one."""
+        """Damage the target's disk.  Do nothing if it has no matching data."""
         machine = world.machines.get(self.target) or world.resolve(self.target)
         if machine is not None and not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
@@ -93,7 +93,10 @@ class Scar(Fault, frozen=True):
 
 
 class SlowDisk(_Disk, frozen=True):
-    """Each operation takes `seconds` longer (a throttled volume, a rebuilding array).  Every property may be asserted but speed."""
+    """Each disk operation takes `seconds` longer (a throttled volume, a rebuilding array).
+
+    All properties except those about speed must still hold.
+    """
 
     tags: ClassVar[Collection[str]] = ("delay",)
     seconds: float = 0.1
@@ -103,29 +106,33 @@ class SlowDisk(_Disk, frozen=True):
             raise ValueError(f"seconds is {self.seconds!r}: it must be above 0, and finite")
 
     def trouble(self) -> DiskTrouble:
-        """Time."""
+        """Return the added latency."""
         return DiskTrouble(slow=self.seconds)
 
 
 class DiskFull(_Disk, frozen=True):
-    """There is no space left: what makes a file longer, fills a hole in one or makes a directory raises ENOSPC.
+    """The disk is full: growing a file, filling a hole or creating a directory raises ENOSPC.
 
-    What needs no space succeeds: writing where something is or was allocated, cutting, renaming and removing files, and making empty ones.
-    Of a write that needs some for its end only the beginning is written, so `os.write` says how much, and `host.disk` raises ENOSPC.
-    The first `os.write` that needs space is the one that fills the disk: it is cut short at a place that the seed chooses.
-    What was acknowledged before must stay, and nothing may be acknowledged that was not written.
+    Operations that need no space succeed: overwriting allocated blocks, truncating, renaming, removing, and creating empty files.  A write
+    that only partly fits is cut short.  `os.write` then returns the shorter count, and `host.disk` raises ENOSPC.  The first `os.write`
+    that needs space fills the disk, and the seed chooses where it is cut.
+
+    Acknowledged data must survive, and data that was not written must not be acknowledged.
     """
 
     def trouble(self) -> DiskTrouble:
-        """No space."""
+        """Return an effect that fails operations which need space."""
         return DiskTrouble(fails="full")
 
 
 class ReadError(_Disk, frozen=True):
-    """`read` raises EIO (a bad sector, a cable).  It says nothing of what is stored: an unreadable file is not a missing one."""
+    """`read` raises EIO (a bad sector, a loose cable).
+
+    The data is intact, so a program must not treat an unreadable file as missing.
+    """
 
     def trouble(self) -> DiskTrouble:
-        """Reads fail."""
+        """Return an effect that fails reads."""
         return DiskTrouble(fails="read")
 
 
@@ -133,42 +140,43 @@ class WriteError(_Disk, frozen=True):
     """`write`, `append` and `truncate` raise EIO and change nothing."""
 
     def trouble(self) -> DiskTrouble:
-        """Writes fail."""
+        """Return an effect that fails writes."""
         return DiskTrouble(fails="write")
 
 
 class FsyncError(_Disk, frozen=True):
-    """`fsync` raises EIO, and what was to be synced will never be: the kernel marks the pages clean, as Linux does.
+    """`fsync` raises EIO and the data is never written, because the kernel marks the pages clean, as Linux does.
 
-    Programs still read what they wrote, and the next `fsync` succeeds without having anything to do.  So a program that only tries
-    again believes to be durable what a power loss takes (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
-    Every other descriptor that had the file open gets the error once, at its next `fsync`.
+    Reads still return the data, and the next `fsync` succeeds without writing it.  A program that merely retries therefore loses the data
+    in a power loss (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).  Every other descriptor that had the file open
+    gets the error once, at its next `fsync`.
     """
 
     def trouble(self) -> DiskTrouble:
-        """Syncing fails."""
+        """Return an effect that fails syncs."""
         return DiskTrouble(fails="fsync")
 
 
 class LostFsync(_Disk, frozen=True):
-    """`fsync` says that it succeeded and does nothing (a drive that lies about its cache, a hypervisor that ignores flushes).
+    """`fsync` reports success but does nothing (a drive or hypervisor that ignores flushes).
 
-    No single host can defend itself: durability may be asserted only of what a majority has.
+    A single host cannot defend against this.  Only data that is stored on a majority can be expected to survive.
     """
 
     def trouble(self) -> DiskTrouble:
-        """Syncing is a lie."""
+        """Return an effect that ignores syncs."""
         return DiskTrouble(lies=True)
 
 
 class BitRot(Scar, frozen=True):
-    """One bit of one file is flipped, on the platter and in the cache, for good; `place` chooses which, `file` in which file.
+    """One bit of a file flips permanently, both on the disk and in the cache.
 
-    A program that checks what it reads notices, and must not serve it.  `duration` means nothing.
+    `place` selects the bit, and `file` optionally selects the file.  A program must detect the damage and not serve the data.  `duration`
+    is ignored.
     """
 
     def places(self, files: Mapping[str, int]) -> int:
-        """Each bit is one."""
+        """Return the number of bits in the files."""
         return 8 * sum(files.values())
 
     def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
@@ -181,25 +189,25 @@ class BitRot(Scar, frozen=True):
 
 
 class MisdirectedWrite(_Disk, frozen=True):
-    """What is written lands one sector too far (a firmware bug, a wrong offset in a driver), and says that it succeeded.
+    """Writes report success but land one sector too far (a firmware or driver bug).
 
-    What should have been overwritten is still there, and what is there instead was not meant to be: checksums that do not know where
-    they belong do not notice.
+    The intended sector keeps its old data, and its neighbour is overwritten.  A checksum that does not cover the position cannot detect
+    this.
     """
 
     def trouble(self) -> DiskTrouble:
-        """Writes go astray."""
+        """Return an effect that shifts writes by one sector."""
         return DiskTrouble(astray=SECTOR)
 
 
 class TruncatedFile(Scar, frozen=True):
-    """A file loses its second half, for good (a file system check, a restore that stopped); `place` or `file` chooses which.
+    """A file permanently loses its second half (a file system repair, an interrupted restore).
 
-    A program that checks what it reads notices.  `duration` means nothing.
+    `place` or `file` selects the file.  `duration` is ignored.
     """
 
     def places(self, files: Mapping[str, int]) -> int:
-        """Each file is one."""
+        """Return the number of files."""
         return len(files)
 
     def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
@@ -213,7 +221,7 @@ class TruncatedFile(Scar, frozen=True):
 
 
 def slow_disks() -> FaultMix:
-    """Operations take up to a second longer."""
+    """Return a mix of `SlowDisk` faults that add up to a second per operation."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         seconds = round(0.001 * 1000.0 ** random.random(), 4)
@@ -223,12 +231,12 @@ def slow_disks() -> FaultMix:
 
 
 def full_disks() -> FaultMix:
-    """Disks are full for a while."""
+    """Return a mix of `DiskFull` faults."""
     return FaultMix([("disk-full", lambda random, cast: DiskFull(target=target_of(random, cast), duration=duration_of(random)))])
 
 
 def disk_errors() -> FaultMix:
-    """Reading, writing or syncing fails."""
+    """Return a mix of `ReadError`, `WriteError` and `FsyncError` faults."""
     return FaultMix(
         [
             ("read-error", lambda random, cast: ReadError(target=target_of(random, cast), duration=duration_of(random))),
@@ -239,7 +247,7 @@ def disk_errors() -> FaultMix:
 
 
 def fsync_errors() -> FaultMix:
-    """Disks cannot make durable what was written, for long enough to meet some writes; reading and writing go on."""
+    """Return a mix of `FsyncError` faults that last 0.3 to 3 seconds, long enough to hit some writes."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return FsyncError(target=target_of(random, cast), duration=duration_of(random, least=0.3, most=3.0))
@@ -248,17 +256,17 @@ def fsync_errors() -> FaultMix:
 
 
 def lost_fsyncs() -> FaultMix:
-    """Disks lie about having synced."""
+    """Return a mix of `LostFsync` faults."""
     return FaultMix([("lost-fsync", lambda random, cast: LostFsync(target=target_of(random, cast), duration=duration_of(random)))])
 
 
 def bit_rot() -> FaultMix:
-    """Single bits flip."""
+    """Return a mix of `BitRot` faults."""
     return FaultMix([("bit-rot", lambda random, cast: BitRot(target=target_of(random, cast), place=random.randrange(2**32)))])
 
 
 def misdirected_writes() -> FaultMix:
-    """Writes land elsewhere."""
+    """Return a mix of `MisdirectedWrite` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return MisdirectedWrite(target=target_of(random, cast), duration=duration_of(random))
@@ -267,5 +275,5 @@ def misdirected_writes() -> FaultMix:
 
 
 def truncated_files() -> FaultMix:
-    """Files lose their second half."""
+    """Return a mix of `TruncatedFile` faults."""
     return FaultMix([("truncated-file", lambda random, cast: TruncatedFile(target=target_of(random, cast), place=random.randrange(2**32)))])
