@@ -16,12 +16,11 @@ __all__ = ["CompromiseKey", "key_compromise"]
 
 
 class CompromiseKey(Fault, frozen=True):
-    """Somebody else has a copy of a private key, and uses it from now on; `duration` is how long it takes to be noticed.
+    """An attacker steals the private key of `issuer`, and the theft is detected after `duration` seconds.
 
-    What the thief can do and what noticing means is the scenario's business (`Scenario.compromise`, `Scenario.notice`): in the
-    issuance cluster an outsider signs documents with it, back-dated as it pleases, and on noticing an operator revokes the key.
-    Signatures by that key between theft and revocation are suspect; from the revocation's place in the log on, none may be
-    accepted, whatever time it claims.
+    The scenario defines what the attacker does (`Scenario.compromise`) and how the system reacts (`Scenario.notice`).  In the issuance
+    cluster, an external host signs backdated documents, and an operator then revokes the key.  Signatures made between the theft and the
+    revocation are suspect.  After the revocation is in the log, none may be accepted, whatever time it claims.
     """
 
     tags: ClassVar[Collection[str]] = ("theft",)
@@ -29,7 +28,7 @@ class CompromiseKey(Fault, frozen=True):
     issuer: str
 
     def strike(self, world: World) -> FaultOutcome:
-        """Hand the key to the thief; notice after `duration` seconds."""
+        """Call `Scenario.compromise` now, and `Scenario.notice` after `duration` seconds."""
         victims = world.compromise(self.issuer)
         if not victims:
             return FaultOutcome("nothing")
@@ -38,7 +37,7 @@ class CompromiseKey(Fault, frozen=True):
 
 
 def key_compromise() -> FaultMix:
-    """Keys are stolen, and it is noticed."""
+    """Return a mix of `CompromiseKey` faults for the scenario's `keys`."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return CompromiseKey(issuer=random.choice(cast.keys), duration=duration_of(random))

@@ -1,6 +1,6 @@
-"""Kinds of fault that change the configuration: hosts join and leave, and all are restarted one after the other, perhaps with other code.
+"""Planned configuration changes: adding hosts, removing hosts and rolling restarts.
 
-They are no accidents; but what is done on purpose, while everything else goes on, breaks systems as well.
+They are modelled as faults because they can break a running system just as accidents can.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ if TYPE_CHECKING:
 __all__ = ["AddHost", "RemoveHost", "RollingRestart", "additions", "reconfigurations", "removals", "rolling_restarts"]
 
 TRIES = 10
-"""How often a rolling restart looks whether a host can be spared, a gap apart, before it leaves it out."""
+"""How often a rolling restart checks whether the budget allows killing a host, before it skips that host."""
 
 
 class AddHost(Fault, frozen=True):
-    """A spare machine is started and belongs to the system from then on; without a `spare` it is the first of `Scenario.spares`.
+    """A spare machine starts and joins the system permanently.
 
-    Hosts that are begun later have it among their peers; those that run are told by `Scenario.added`, if they are.  All safety
-    properties may be asserted.  It stays to the end: `duration` means nothing.
+    `spare` names the machine, by default the first unused one in `Scenario.spares`.  Hosts that start later have it among their peers.
+    `Scenario.added` can inform the running hosts.  All safety properties must still hold.  `duration` is ignored.
     """
 
     spare: str = ""
     for_real: ClassVar[bool] = True
 
     def strike(self, world: World) -> FaultOutcome:
-        """Start it."""
+        """Add the spare and start it."""
         machine = world.spare(self.spare)
         if machine is None:
             return FaultOutcome("nothing")
@@ -44,17 +44,16 @@ class AddHost(Fault, frozen=True):
 
 
 class RemoveHost(Fault, frozen=True):
-    """A host is taken away for good, with its disk (a decommissioned machine, a node that is scaled in).
+    """A host and its disk are removed permanently (a decommissioned machine).
 
-    It counts as impaired to the end of the run, so in a quorum-safe one no more go than the system tolerates.  What was acknowledged must
-    survive with the others.  `duration` means nothing.
+    The host counts as impaired for the rest of the run.  Acknowledged data must survive on the other hosts.  `duration` is ignored.
     """
 
     target: str
     for_real: ClassVar[bool] = True
 
     def strike(self, world: World) -> FaultOutcome:
-        """Take it away."""
+        """Remove the target, unless it is the last host or the budget forbids it."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.members or len(world.members) == 1:
             return FaultOutcome("nothing")
@@ -65,11 +64,11 @@ class RemoveHost(Fault, frozen=True):
 
 
 class RollingRestart(Fault, frozen=True):
-    """Hosts are killed and begun again one after the other, `gap` seconds apart, each away for `downtime` (a deployment).
+    """The hosts restart one after another, `gap` seconds apart, and each is down for `downtime` seconds (a deployment).
 
-    With a `version` of `Scenario.versions` they begin with that version's programs, so for a while two versions talk to each other, and
-    the new one reads what the old one wrote.  After `duration` seconds it is rolled back in the same way; 0: it stays.  All properties
-    may be asserted, progress too.  What is left of it when the calm phase begins happens at once.
+    If `version` names an entry of `Scenario.versions`, the hosts restart with its programs.  Two versions then run side by side for a
+    while, and the new one reads the old one's files.  A nonzero `duration` starts a rollback after that many seconds.  All properties must
+    still hold, including progress.  Steps that remain when the recovery phase starts happen at once.
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
@@ -84,7 +83,7 @@ class RollingRestart(Fault, frozen=True):
                 raise ValueError(f"{name} is {getattr(self, name)!r}: it must be above 0, and finite")
 
     def strike(self, world: World) -> FaultOutcome:
-        """Begin with the first host; the others follow."""
+        """Schedule the restart of each host, and the rollback if there is one."""
         if self.version and (world.scenario is None or self.version not in world.scenario.versions):
             return FaultOutcome("nothing", detail=f"there is no version {self.version}")
         hosts = world.members
@@ -99,7 +98,9 @@ class RollingRestart(Fault, frozen=True):
             world.schedule_end(world.now + after + place * self.gap, world.strike_action, step)
 
     def _restart(self, world: World, name: str, version: str, cause: int | None, action: int, tries: int = TRIES) -> None:
-        """Stop one host once it can be spared, and begin it again; one that is down already begins with the version all the same."""
+        """Install `version` on one host, and restart the host when the budget allows.  A host that is down gets the version at its next
+        start.
+        """
         machine = world.machines[name]
         if name not in world.members:
             return
@@ -109,7 +110,7 @@ class RollingRestart(Fault, frozen=True):
             world.kill(machine, cause=cause)
             world.schedule_end(world.now + self.downtime, action, lambda: world.restart(machine))
         elif machine.alive and tries > 1:
-            # The one before may not be back yet; whoever deploys waits for that.
+            # The previous host may still be down.  Wait for it, as an operator would.
             again = partial(self._restart, world, name, version, cause, action, tries - 1)
             world.schedule_end(world.now + self.gap, action, again)
 
@@ -118,22 +119,22 @@ class RollingRestart(Fault, frozen=True):
 
 
 def additions() -> FaultMix:
-    """Hosts join."""
+    """Return a mix of `AddHost` faults."""
     return FaultMix([("add-host", lambda _random, _cast: AddHost())])
 
 
 def removals() -> FaultMix:
-    """Hosts leave."""
+    """Return a mix of `RemoveHost` faults."""
     return FaultMix([("remove-host", lambda random, cast: RemoveHost(target=target_of(random, cast)))])
 
 
 def reconfigurations() -> FaultMix:
-    """Hosts join and leave."""
+    """Return a mix of `AddHost` and `RemoveHost` faults."""
     return additions() | removals()
 
 
 def rolling_restarts() -> FaultMix:
-    """Deployments, with the same code or, if there are such, with another version."""
+    """Return a mix of `RollingRestart` faults, to the same code or to one of the scenario's `versions`."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         version = random.choice(("", *cast.versions)) if cast.versions else ""

@@ -1,12 +1,10 @@
-"""Kinds of fault that trouble the messages of one host, as `tc netem` does on its network interface: both directions, clients included.
+"""Faults that affect all messages to and from one host, including those of clients, like `tc netem` on its network interface.
 
-`PartialBroadcast` differs: it troubles only what its target sends to several hosts at once, and what it decides is not kept as overrides.
+These faults do not count against the budget, because a protocol that retries can still make progress.  All safety properties must still
+hold, except under `Corrupt`.
 
-None of them impairs a host in the sense of the budget: what is sent again arrives, so a protocol that retries stays live, and they
-strike in quorum-safe runs too.  Every safety property may be asserted while they last.
-
-What happens to a message is drawn as the world's noise is, named by the message (see `sim/noise.py`), so it is kept as an override when a
-run is said in overrides, and an action that is taken out changes nothing for messages that stay.
+The fate of each message is keyed noise (see `sim/noise.py`).  It can be recorded as an override, and removing an action does not change it
+for other messages.  `PartialBroadcast` is an exception: it affects only broadcasts, and its decisions are not recorded as overrides.
 """
 
 from __future__ import annotations
@@ -28,30 +26,30 @@ __all__ = ["Corrupt", "Delay", "Duplicate", "Hold", "Loss", "PartialBroadcast", 
 __all__ += ["corruptions", "delays", "duplicates", "holds", "losses", "packets", "partial_broadcasts", "reorderings", "throttles"]
 
 
-def _positive(name: str, value: float) -> None:
+def _check_positive(name: str, value: float) -> None:
     if not 0.0 < value < float("inf"):
         raise ValueError(f"{name} is {value!r}: it must be above 0, and finite")
 
 
 class _Packets(Fault, frozen=True):
-    """What they have in common; `duration` is how long it lasts."""
+    """The base class of faults that affect a host's links for `duration` seconds."""
 
     target: str
 
     def trouble(self) -> Trouble:
-        """What it does to the links."""
+        """Return the fault's effect on each link."""
         raise NotImplementedError
 
     def describe(self) -> str:
-        """`loss n1, 30 % of its messages`."""
-        said = self._said()
-        return f"{self.kind()} {self.target}{f', {said}' if said else ''}"
+        """Return a description such as `loss n1, 30% of its messages`."""
+        parameters = self._describe_parameters()
+        return f"{self.kind()} {self.target}{f', {parameters}' if said else ''}"
 
-    def _said(self) -> str:
+    def _describe_parameters(self) -> str:
         return ""
 
     def strike(self, world: World) -> FaultOutcome:
-        """Trouble all links of the target for `duration` seconds."""
+        """Apply the effect to the target's links for `duration` seconds."""
         targets = [machine.name for machine in world.resolve_several(self.target, world.strike_action)]
         if not targets:
             return FaultOutcome("nothing")
@@ -69,27 +67,27 @@ class _Packets(Fault, frozen=True):
 
 
 class Delay(_Packets, frozen=True):
-    """Messages take longer: `seconds` each, and on average `jitter` seconds more (an overloaded switch, a detour, a distant region)."""
+    """Each message is delayed by `seconds`, plus a random time with a mean of `jitter` (an overloaded switch, a detour)."""
 
     tags: ClassVar[Collection[str]] = ("delay",)
     seconds: float = 0.05
     jitter: float = 0.0
 
     def __post_init__(self) -> None:
-        _positive("seconds", self.seconds)
+        _check_positive("seconds", self.seconds)
         if not 0.0 <= self.jitter < float("inf"):
             raise ValueError(f"jitter is {self.jitter!r}: it must not be negative, and finite")
 
-    def _said(self) -> str:
+    def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
 
     def trouble(self) -> Trouble:
-        """Fixed and random latency."""
+        """Return an effect that adds fixed and random latency."""
         return Trouble(delay=self.seconds, noise=Noise(latency=self.jitter / LATENCY))
 
 
 class _Share(_Packets, frozen=True):
-    """Something befalls a share of the messages."""
+    """The base class of faults that affect a fraction `rate` of the messages."""
 
     rate: float = 0.3
 
@@ -97,20 +95,20 @@ class _Share(_Packets, frozen=True):
         if not 0.0 < self.rate <= 1.0:
             raise ValueError(f"rate is {self.rate!r}: it must be a share of the messages, above 0 and at most 1")
 
-    def _said(self) -> str:
+    def _describe_parameters(self) -> str:
         return f"{self.rate:.0%} of its messages"
 
 
 class Loss(_Share, frozen=True):
-    """A share of the messages is lost (a bad cable, a full queue)."""
+    """A fraction `rate` of the messages is lost (a bad cable, a full queue)."""
 
     def trouble(self) -> Trouble:
-        """Loss."""
+        """Return an effect that drops messages."""
         return Trouble(noise=Noise(loss=self.rate))
 
 
 class _Late(_Share, frozen=True):
-    """A share of the messages, or their copies, comes late: by `seconds`, or by some milliseconds if that is 0."""
+    """The base class of faults that delay some messages, or their copies, by `seconds`."""
 
     seconds: float = 0.0
 
@@ -119,99 +117,99 @@ class _Late(_Share, frozen=True):
         if not 0.0 <= self.seconds < float("inf"):
             raise ValueError(f"seconds is {self.seconds!r}: it must not be negative, and finite")
 
-    def _said(self) -> str:
-        return super()._said() + (f", {self.seconds:g} s late" if self.seconds else "")
+    def _describe_parameters(self) -> str:
+        return super()._describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")
 
 
 class Duplicate(_Late, frozen=True):
-    """A share of the messages arrives twice, the second copy later (a retransmission whose original was not lost).
+    """A fraction `rate` of the messages arrives twice (a spurious retransmission).
 
-    The copy comes 1 to 21 ms after the original, plus `seconds`.
+    The copy arrives 1 to 21 ms after the original, plus `seconds`.
     """
 
     def trouble(self) -> Trouble:
-        """Duplication."""
+        """Return an effect that duplicates messages."""
         return Trouble(noise=Noise(duplicate=self.rate), copy_delay=self.seconds)
 
 
 class Reorder(_Late, frozen=True):
-    """A share of the messages is held back, and overtaken by what is sent after them (several routes, several connections).
+    """A fraction `rate` of the messages is delayed and overtaken by later ones (multiple routes or connections).
 
-    They are held back for `seconds`, or for 2 to 50 ms if that is 0.
+    The delay is `seconds`, or 2 to 50 ms if `seconds` is 0.
     """
 
     tags: ClassVar[Collection[str]] = ("delay",)
 
     def trouble(self) -> Trouble:
-        """Reordering."""
+        """Return an effect that reorders messages."""
         if self.seconds:
             return Trouble(stragglers=self.rate, straggler_delay=self.seconds)
         return Trouble(noise=Noise(reorder=self.rate))
 
 
 class PartialBroadcast(_Late, frozen=True):
-    """A share of the target's broadcasts reaches only a bare majority of the hosts (a sender's full queue, a congested switch).
+    """A fraction `rate` of the target's broadcasts reaches only a bare majority (a full send queue, a congested switch).
 
-    Each misses other hosts, and reaches the rest together, up to `seconds` late.  So a quorum protocol goes on, but its quorums overlap as
-    little as they can, and its rounds overtake each other.  Messages to a single host, such as answers, are not touched;
-    `sim/net/broadcasts.py`
-    says what counts as a broadcast.  The target `all` includes the clients, since they may gather quorums themselves.
+    Each broadcast misses a random minority and reaches the other hosts together, up to `seconds` late.  A quorum protocol keeps working,
+    but its quorums overlap as little as possible and its rounds overtake each other.  Messages to a single host, such as replies, are
+    unaffected.  `sim/net/broadcasts.py` defines what counts as a broadcast.  The target `all` includes the clients, which may gather
+    quorums themselves.
     """
 
     rate: float = 1.0
 
-    def _said(self) -> str:
+    def _describe_parameters(self) -> str:
         late = f", up to {self.seconds:g} s late" if self.seconds else ""
         return f"{self.rate:.0%} of its broadcasts reach a bare majority{late}"
 
     def _links(self, world: World, targets: list[str]) -> list[Link]:
-        everybody = self.target == "all" and self.target not in world.machines
-        return [(sender, to) for sender in (world.machines if everybody else targets) for to in world.machines]
+        all_hosts = self.target == "all" and self.target not in world.machines
+        return [(sender, to) for sender in (world.machines if all_hosts else targets) for to in world.machines]
 
     def trouble(self) -> Trouble:
-        """Partial broadcasts."""
+        """Return an effect that drops parts of broadcasts."""
         return Trouble(partial=self.rate, broadcast_delay=self.seconds)
 
 
 class Corrupt(_Share, frozen=True):
-    """A share of the messages arrives with a bit flipped (bad memory in a switch, a broken offload engine).
+    """A fraction `rate` of the messages arrives with one bit flipped (bad memory in a switch).
 
-    Segments and datagrams have checksums: a corrupt one is lost. A message of `host.send` has none: the receiver takes it for what was
-    sent.  Nothing may be asserted of a system that does not check what it is told.
+    TCP segments and UDP datagrams have checksums, so a corrupt one is dropped.  A message from `host.send` has none and is delivered
+    corrupt.  A system that does not verify its messages can violate any property.
     """
 
     def trouble(self) -> Trouble:
-        """Corruption."""
+        """Return an effect that corrupts messages."""
         return Trouble(corrupt=self.rate)
 
 
 class Throttle(_Packets, frozen=True):
-    """Each link carries only so many bytes per second; messages queue for it (a saturated uplink, a neighbour's backup)."""
+    """Each link carries only `bytes_per_second`, and messages queue for it (a saturated uplink)."""
 
     tags: ClassVar[Collection[str]] = ("delay",)
     bytes_per_second: float = 10_000.0
 
     def __post_init__(self) -> None:
-        _positive("bytes_per_second", self.bytes_per_second)
+        _check_positive("bytes_per_second", self.bytes_per_second)
 
-    def _said(self) -> str:
+    def _describe_parameters(self) -> str:
         return f"{self.bytes_per_second:,.0f} bytes per second"
 
     def trouble(self) -> Trouble:
-        """Bandwidth."""
+        """Return an effect that limits bandwidth."""
         return Trouble(bytes_per_second=self.bytes_per_second)
 
 
 class Hold(_Packets, frozen=True):
-    """Messages are held, and released all together in the end, in order (a frozen proxy, a network card that resets).
+    """Messages are held until the fault ends, then delivered together and in order (a frozen proxy).
 
-    Unlike a partition nothing is lost: what was said long ago arrives after all.
+    Unlike a partition, this loses nothing, so hosts receive stale messages.
     """
 
     tags: ClassVar[Collection[str]] = ("delay",)
 
     def trouble(self) -> Trouble:
-        """Everything waits."""
+        """Return an effect that holds all messages."""
         return Trouble(hold=True)
 
 
@@ -223,7 +221,7 @@ def _log_uniform(random: Random, least: float, most: float, digits: int) -> floa
 
 
 def delays() -> FaultMix:
-    """Messages take up to half a second longer."""
+    """Return a mix of `Delay` faults of up to half a second, plus jitter."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         seconds, jitter = _log_uniform(random, 0.005, 0.5, 4), random.choice([0.0, 0.01, 0.1])
@@ -233,7 +231,7 @@ def delays() -> FaultMix:
 
 
 def losses() -> FaultMix:
-    """Up to all messages are lost."""
+    """Return a mix of `Loss` faults with rates from 5% to 100%."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return Loss(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
@@ -242,7 +240,7 @@ def losses() -> FaultMix:
 
 
 def duplicates() -> FaultMix:
-    """Up to all messages come twice."""
+    """Return a mix of `Duplicate` faults with rates from 5% to 100%."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return Duplicate(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
@@ -251,7 +249,7 @@ def duplicates() -> FaultMix:
 
 
 def corruptions() -> FaultMix:
-    """Up to all messages arrive with a bit flipped."""
+    """Return a mix of `Corrupt` faults with rates from 5% to 100%."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return Corrupt(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
@@ -260,7 +258,7 @@ def corruptions() -> FaultMix:
 
 
 def reorderings() -> FaultMix:
-    """Up to all messages are overtaken."""
+    """Return a mix of `Reorder` faults with rates from 5% to 100%."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return Reorder(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
@@ -269,7 +267,7 @@ def reorderings() -> FaultMix:
 
 
 def partial_broadcasts() -> FaultMix:
-    """Everybody's broadcasts reach only a bare majority, up to a fifth of a second late."""
+    """Return a mix of `PartialBroadcast` faults on all hosts, with delays of up to 0.2 seconds."""
 
     def draw(random: Random, _cast: Cast) -> Fault:
         return PartialBroadcast(target="all", seconds=_log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
@@ -278,7 +276,7 @@ def partial_broadcasts() -> FaultMix:
 
 
 def throttles() -> FaultMix:
-    """Links carry a hundred to a hundred thousand bytes per second."""
+    """Return a mix of `Throttle` faults from 100 to 100,000 bytes per second."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         rate = _log_uniform(random, 100.0, 100_000.0, 0)
@@ -288,10 +286,10 @@ def throttles() -> FaultMix:
 
 
 def holds() -> FaultMix:
-    """Messages are held and released."""
+    """Return a mix of `Hold` faults."""
     return FaultMix([("hold", lambda random, cast: Hold(target=target_of(random, cast), duration=duration_of(random)))])
 
 
 def packets() -> FaultMix:
-    """Delays, losses, duplicates, reorderings, throttles and holds."""
+    """Return a mix of `Delay`, `Loss`, `Duplicate`, `Reorder`, `Throttle` and `Hold` faults."""
     return delays() | losses() | duplicates() | reorderings() | throttles() | holds()

@@ -1,6 +1,6 @@
-"""Kinds of fault that cut links between hosts of the system.  Clients still reach every host.
+"""Faults that cut links between system hosts.  Clients can still reach every host.
 
-All safety properties may be asserted while they last, and progress on the side of a majority, if there is one.
+All safety properties must still hold.  A connected majority, if there is one, must still make progress.
 """
 
 from __future__ import annotations
@@ -25,12 +25,15 @@ SHAPES = ("isolate", "inbound", "outbound", "halves", "bridge", "majorities-ring
 
 
 class Partition(Fault, frozen=True):
-    """The network between some hosts and the rest drops everything (a switch dies, a firewall rule, a cable).
+    """The links between some hosts and the rest drop all messages (a dead switch, a firewall rule).
 
-    `shape` says which links: `isolate` cuts the target off from all other system hosts; `inbound` and `outbound` cut only what
-    it hears or only what it says (a one-way partition); `halves` splits the system in two, the target in the smaller part with
-    the hosts that follow it in order of declaration; `bridge` does so but for the target, which both halves still reach; in a
-    `majorities-ring` every host is in touch with a majority, and no two with the same one.
+    `shape` selects the links:
+
+    - `isolate`: between the target and all other system hosts.
+    - `inbound`, `outbound`: only those to the target, or only those from it.
+    - `halves`: between a minority and the rest.  The minority is the target and the hosts declared after it.
+    - `bridge`: between two halves of the other hosts, both of which still reach the target.
+    - `majorities-ring`: each host hears from a majority, but no two hosts hear from the same one.
     """
 
     tags: ClassVar[Collection[str]] = ("halt", "cut")
@@ -67,7 +70,7 @@ def _cut_for(world: World, links: Sequence[Link], inside: Sequence[str], duratio
 
 
 def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Link], list[str]]:
-    """Which links a shape cuts, and which hosts are on the smaller side."""
+    """Return the links that `shape` cuts, and the hosts on the smaller side."""
     count, first = len(system), system.index(name)
     ring = [system[(first + step) % count] for step in range(count)]
     if shape == "majorities-ring":
@@ -88,7 +91,7 @@ def _both_ways(inside: Sequence[str], outside: Sequence[str]) -> list[Link]:
 
 
 def _affords_cut(world: World, links: Sequence[Link]) -> bool:
-    """True if no more hosts than the system tolerates are impaired once the links are cut as well."""
+    """Return True if the budget allows cutting these links too."""
     if world.tolerates is None:
         return True
     world.network.cut(links)
@@ -109,7 +112,7 @@ def _heal(world: World, links: Sequence[Link], cause: int) -> None:
 
 
 class Flap(Fault, frozen=True):
-    """A host is cut off and back again, every `period` seconds (a loose cable, a routing loop): connections come up only to break."""
+    """A host is alternately cut off and reconnected, every `period` seconds (a loose cable, a routing loop)."""
 
     tags: ClassVar[Collection[str]] = ("cut",)
     for_real: ClassVar[bool] = True
@@ -121,7 +124,7 @@ class Flap(Fault, frozen=True):
             raise ValueError(f"period is {self.period!r}: it must be at least 0.001, and finite")
 
     def strike(self, world: World) -> FaultOutcome:
-        """Cut and heal by turns for `duration` seconds."""
+        """Alternate between cutting and healing for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
@@ -151,10 +154,10 @@ class Flap(Fault, frozen=True):
 
 
 class Swizzle(Fault, frozen=True):
-    """Hosts are cut off one after the other, `gap` seconds apart, and come back in another order ("swizzle-clogging").
+    """Hosts are cut off one by one, `gap` seconds apart, and reconnected in another order ("swizzle-clogging").
 
-    It finds what depends on the order in which peers come and go.  `targets` are hosts; those whose turn would be over budget are
-    left out.
+    This finds bugs that depend on the order in which peers leave and return.  `targets` are host names.  A host is skipped if cutting it
+    off would exceed the budget.
     """
 
     tags: ClassVar[Collection[str]] = ("cut",)
@@ -169,11 +172,11 @@ class Swizzle(Fault, frozen=True):
             raise ValueError(f"gap is {self.gap!r}: it must be at least 0.001, and finite")
 
     def describe(self) -> str:
-        """`swizzle n1 n3`."""
+        """Return a description such as `swizzle n1 n3`."""
         return f"{self.kind()} {' '.join(self.targets)}"
 
     def strike(self, world: World) -> FaultOutcome:
-        """Cut them off one by one; heal from the middle outwards once `duration` is over."""
+        """Cut the hosts off in order.  After `duration`, reconnect the second half of them and then the first."""
         hosts = [name for name in self.targets if name in world.system]
         if not hosts:
             return FaultOutcome("nothing")
@@ -213,7 +216,7 @@ class Swizzle(Fault, frozen=True):
 
 
 def partitions() -> FaultMix:
-    """Partitions that isolate a host, in one direction or both, or halve the system."""
+    """Return a mix of `Partition` faults with the shapes `isolate`, `inbound`, `outbound` and `halves`."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         shape = random.choice(["isolate", "isolate", "inbound", "outbound", "halves"])
@@ -223,7 +226,7 @@ def partitions() -> FaultMix:
 
 
 def shapes() -> FaultMix:
-    """Partitions of the rarer shapes: bridges, and rings of majorities.  Bridges need three hosts or more."""
+    """Return a mix of `Partition` faults with the shapes `bridge` and `majorities-ring`.  A bridge needs at least three hosts."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         shape = random.choice(["bridge", "majorities-ring"])
@@ -233,7 +236,7 @@ def shapes() -> FaultMix:
 
 
 def flaps() -> FaultMix:
-    """Links that come and go."""
+    """Return a mix of `Flap` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         period = round(0.005 * 100.0 ** random.random(), 4)
@@ -243,7 +246,7 @@ def flaps() -> FaultMix:
 
 
 def swizzles() -> FaultMix:
-    """Hosts that are cut off and come back in different orders."""
+    """Return a mix of `Swizzle` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         targets = tuple(random.sample(cast.hosts, random.randint(1, len(cast.hosts))))

@@ -18,10 +18,10 @@ __all__ = ["Pause", "pauses"]
 
 
 class Pause(Fault, frozen=True):
-    """The process is stopped and later continued (SIGSTOP, a long garbage collection, a suspended virtual machine).
+    """The process is paused and later resumed (SIGSTOP, a long garbage collection, a suspended virtual machine).
 
-    Messages wait for it; its clock goes on, so it may believe for a while to be what it no longer is.  All safety properties
-    may be asserted.
+    Messages to it are queued and its clocks keep running.  After resuming it may act on stale state, such as an expired lease.  All safety
+    properties must still hold.
     """
 
     tags: ClassVar[Collection[str]] = ("halt", "delay")
@@ -45,5 +45,5 @@ def _resume(world: World, machine: Machine, incarnation: int) -> None:
 
 
 def pauses() -> FaultMix:
-    """Processes stop for a while."""
+    """Return a mix of `Pause` faults."""
     return FaultMix([("pause", lambda random, cast: Pause(target=target_of(random, cast), duration=duration_of(random)))])

@@ -1,4 +1,4 @@
-"""Kinds of fault of one host's process and machine, besides being killed, losing power and being paused (`__init__.py`)."""
+"""Faults of a host's resources: a replaced disk, a starved CPU and a shortage of memory."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ __all__ += ["disk_losses", "disk_swaps", "memory_limits", "memory_shortages", "s
 
 
 class _Replaced(Fault, frozen=True):
-    """The machine dies, and its program begins again with another disk; `duration` is how long it stays down."""
+    """The base class of faults that restart a host with another disk, after a downtime of `duration` seconds."""
 
     target: str
 
     def disk(self, world: World, machine: Machine) -> DiskImage | None:
-        """The disk that it gets; None if there is none to be had."""
+        """Return the machine's new disk, or None if the fault does not apply."""
         raise NotImplementedError
 
     def strike(self, world: World) -> FaultOutcome:
         """Stop the host, change its disk, restart it after `duration`."""
         machines = world.resolve_several(self.target, world.strike_action)
-        # All of them before any machine dies: hosts may get each other's.
+        # Copy all disks before stopping any machine, because targets may receive each other's disks.
         disks = {machine.name: disk for machine in machines if (disk := self.disk(world, machine)) is not None}
 
         def replace(machine: Machine) -> str:
@@ -47,30 +47,30 @@ class _Replaced(Fault, frozen=True):
 
 
 class DiskLoss(_Replaced, frozen=True):
-    """The machine is replaced by a new one with an empty disk and the old name (a dead drive, a rescheduled container).
+    """The machine restarts with an empty disk and its old name (a dead drive, a rescheduled container).
 
-    It has forgotten what it promised, its vote for one, so a system that lets it take part at once may break its own rules.  It counts as
-    impaired to the end of the run: what a majority has must survive.
+    It has forgotten its promises, such as its vote, so letting it rejoin at once can break a protocol.  It counts as impaired for the rest
+    of the run.  Data that was stored on a majority must survive.
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
 
     def disk(self, world: World, machine: Machine) -> DiskImage:  # noqa: ARG002  # the interface of these kinds
-        """An empty one."""
+        """Return an empty disk."""
         return DiskImage(world.persistence)
 
 
 class DiskSwap(_Replaced, frozen=True):
-    """The machine comes back with what is durable on another host's disk (the wrong volume mounted, the wrong backup restored).
+    """The machine restarts with a copy of the durable files of host `other` (the wrong volume mounted or restored).
 
-    What it finds is consistent and is not its own: a program that writes down who it is can notice.
+    The files are consistent, so a program can detect this only if it stores its own identity.
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
     other: str = ""
 
     def disk(self, world: World, machine: Machine) -> DiskImage | None:
-        """A copy of the other host's."""
+        """Return a copy of the durable state of the other host's disk."""
         other = world.machines.get(self.other)
         if other is None or other is machine:
             return None
@@ -78,9 +78,9 @@ class DiskSwap(_Replaced, frozen=True):
 
 
 class SlowCpu(Fault, frozen=True):
-    """The machine is starved: whenever its program has run, it stands still for `seconds` (a noisy neighbour, swapping, a debugger).
+    """The machine pauses for `seconds` each time that its program has run (a noisy neighbour, swapping).
 
-    Messages wait for it, and its clocks go on.  All safety properties may be asserted.
+    Messages to it are queued and its clocks keep running.  All safety properties must still hold.
     """
 
     tags: ClassVar[Collection[str]] = ("delay",)
@@ -92,24 +92,24 @@ class SlowCpu(Fault, frozen=True):
             raise ValueError(f"seconds is {self.seconds!r}: it must be above 0, and finite")
 
     def strike(self, world: World) -> FaultOutcome:
-        """Slow the target down for `duration` seconds, whether its program dies meanwhile or not."""
+        """Slow the target down for `duration` seconds.  The effect outlasts a restart of its program."""
 
         def slow_down(machine: Machine) -> None:
             machine.slow += self.seconds
-            world.end_later(self.duration, partial(_faster, machine, self.seconds))
+            world.end_later(self.duration, partial(_end_slowdown, machine, self.seconds))
 
         return strike_hosts(world, world.resolve_several(self.target, world.strike_action), slow_down)
 
 
-def _faster(machine: Machine, seconds: float) -> None:
+def _end_slowdown(machine: Machine, seconds: float) -> None:
     machine.slow = max(round(machine.slow - seconds, 12), 0.0)
 
 
 class MemoryLimit(Fault, frozen=True):
-    """The machine's programs may use only so many `bytes` (a container's limit that was lowered, a neighbour that takes the rest).
+    """The machine's programs may use only `bytes` of memory (a lowered container limit).
 
-    `host.memory_limit` says so, and nothing else happens: a service that keeps an account of its requests refuses new ones beyond it,
-    and loses none that it has accepted.  All safety properties may be asserted.  Of several limits the smallest counts.
+    The limit appears in `host.memory_limit` and is not enforced.  A service that tracks its memory use should reject new requests beyond
+    it, without losing accepted ones.  All safety properties must still hold.  If limits overlap, the smallest applies.
     """
 
     for_real: ClassVar[bool] = True
@@ -121,11 +121,11 @@ class MemoryLimit(Fault, frozen=True):
             raise ValueError(f"bytes is {self.bytes!r}: it must be at least 0")
 
     def describe(self) -> str:
-        """`memory-limit n1, 65,536 bytes`."""
+        """Return a description such as `memory-limit n1, 65,536 bytes`."""
         return f"{self.kind()} {self.target}, {self.bytes:,} bytes"
 
     def strike(self, world: World) -> FaultOutcome:
-        """Limit the target's memory for `duration` seconds, whether its program dies meanwhile or not."""
+        """Limit the target's memory for `duration` seconds.  The limit outlasts a restart of its program."""
 
         def limit(machine: Machine) -> None:
             machine.memory_limits.add(self.bytes)
@@ -135,9 +135,10 @@ class MemoryLimit(Fault, frozen=True):
 
 
 class OutOfMemory(Fault, frozen=True):
-    """The kernel kills the process for its memory, and a supervisor restarts it after `delay` seconds, `times` times in all.
+    """A crash loop: the process is killed for lack of memory up to `times` times, and restarted each time.
 
-    Each time it lives for `uptime` seconds, which may not be enough to recover.  It ends with the other faults; `duration` means nothing.
+    It is down for `delay` seconds and then runs for `uptime` seconds, which may be too short to recover.  The recovery phase ends the loop.
+    `duration` is ignored.
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
@@ -155,16 +156,16 @@ class OutOfMemory(Fault, frozen=True):
                 raise ValueError(f"{name} is {getattr(self, name)!r}: it must be above 0, and finite")
 
     def strike(self, world: World) -> FaultOutcome:
-        """Kill it now, and again and again."""
+        """Kill the target now and schedule the remaining kills."""
         machines = world.resolve_several(self.target, world.strike_action)
         over: list[bool] = []
         world.end_later(0.0, lambda: over.append(True))
         return strike_hosts(world, machines, lambda machine: self._kill(world, machine, self.times, over))
 
     def _kill(self, world: World, machine: Machine, left: int, over: list[bool]) -> None:
-        if over:  # all faults have ended, and this one had not
+        if over:  # the recovery phase has started
             return
-        if machine.coming_up:  # real processes take a moment
+        if machine.coming_up:  # a real process is still loading its program
             world.schedule_timer(world.now + self.uptime, machine, lambda: self._kill(world, machine, left, over))
         elif machine.alive and affords(world, [machine.name]):
             world.kill(machine, cause=world.strike_index)
@@ -179,12 +180,12 @@ class OutOfMemory(Fault, frozen=True):
 
 
 def disk_losses() -> FaultMix:
-    """Machines are replaced by empty ones."""
+    """Return a mix of `DiskLoss` faults."""
     return FaultMix([("disk-loss", lambda random, cast: DiskLoss(target=target_of(random, cast), duration=downtime_of(random)))])
 
 
 def disk_swaps() -> FaultMix:
-    """Machines come back with another host's disk."""
+    """Return a mix of `DiskSwap` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return DiskSwap(target=target_of(random, cast), other=random.choice(cast.hosts), duration=downtime_of(random))
@@ -193,7 +194,7 @@ def disk_swaps() -> FaultMix:
 
 
 def slow_cpus() -> FaultMix:
-    """Machines are starved for a while."""
+    """Return a mix of `SlowCpu` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         seconds = round(0.001 * 200.0 ** random.random(), 4)
@@ -203,7 +204,7 @@ def slow_cpus() -> FaultMix:
 
 
 def memory_limits() -> FaultMix:
-    """Programs may use from a kilobyte to a megabyte for a while."""
+    """Return a mix of `MemoryLimit` faults from 1 KiB to 1 MiB."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         size = round(1024 * 1024.0 ** random.random())
@@ -213,7 +214,7 @@ def memory_limits() -> FaultMix:
 
 
 def memory_shortages() -> FaultMix:
-    """Processes are killed for their memory, and restarted, over and over."""
+    """Return a mix of `OutOfMemory` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         uptime, delay = duration_of(random, most=0.5), downtime_of(random)

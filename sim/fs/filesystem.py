@@ -320,7 +320,7 @@ class FileSystem:
         inode.pending.clear()
 
     def forget_all(self) -> None:
-        """Fail the write-back of every file, without reporting it to anyone yet."""
+        """Fail the write-back of every file, without reporting the error yet."""
         for inode in self.inodes():
             self.fail_write_back(inode, reported=False)
 

@@ -12,10 +12,10 @@ from ..clock import EPOCH
 __all__ = ["BLOCK", "SECTOR", "Device", "Directory", "Inode", "Node", "Symlink", "Write", "put", "walk"]
 
 SECTOR = 512
-"""Bytes.  A write is atomic within one sector."""
+"""The size of a sector in bytes.  A write is atomic within one sector."""
 
 BLOCK = 4096
-"""Bytes that are allocated at once, and that an `O_SYNC` write makes durable at once: a page."""
+"""The size of a page in bytes.  It is the unit of allocation and of `O_SYNC` writes."""
 
 
 class Write(msgspec.Struct, gc=False):
@@ -37,7 +37,7 @@ class Write(msgspec.Struct, gc=False):
 
 
 class Node:
-    """What all kinds of inode have.  Times are seconds since 1970."""
+    """The base class of all kinds of inode.  Times are seconds since 1970."""
 
     links = 0
     owner = group = 0
@@ -47,7 +47,7 @@ class Node:
     created = touched = -1
     """The numbers of the first and the last journal change that concern this node."""
     errors = reported = 0
-    """How many write-backs have failed, and how many of those some program has been told of."""
+    """The number of failed write-backs, and how many of them were reported to a program."""
     permanent = False
     """Whether `host.disk` has used the node, which then survives a reboot even in a temporary folder."""
 

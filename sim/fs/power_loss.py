@@ -31,7 +31,7 @@ from .nodes import BLOCK, SECTOR, Directory, Inode, Node, Write, put, walk
 __all__ = ["APPEND", "DATA", "LENGTH", "NAME", "Dropped", "Pending", "Unit", "parse_keep"]
 
 NAME, LENGTH, DATA, APPEND = "name", "length", "data", "append"
-"""The kinds of unit.  `NAME` includes changes of a mode.  Only `ext4` tells `APPEND` from `DATA`."""
+"""The kinds of unit.  `NAME` includes changes of a mode.  Only `ext4` distinguishes `APPEND` from `DATA`."""
 
 _KEEP = re.compile(r"none|all|zeros|(zeros|prefix|subset):[0-9]{1,18}|units:([0-9]{1,18}(,[0-9]{1,18})*)?")
 

@@ -65,10 +65,10 @@ class HostFiles:
         return self.disk.at_once(operation, path, data, offset, file)
 
     def wait_for_disk(self) -> None:
-        """Block for the duration of a sync: the calling thread, or else the whole host.
+        """Block the calling thread, or the whole host if called from the event loop, for the duration of a sync.
 
-        Several syncs in a row in the event loop block once.  They happen at one moment of the world, so the host would otherwise stand
-        still for their sum, however soon a slow disk recovers.
+        Consecutive syncs in the event loop block only once.  They happen at one instant of world time, so the host would otherwise pause
+        for their sum even if a slow disk recovered sooner.
         """
         if self.handle is self.machine.handle and (threads.current() is not None or not self.machine.clock.blocked):
             seconds = self.disk.latency()

@@ -1,11 +1,10 @@
-"""Interposition: what the standard library does while a host runs.
+"""Redirect the standard library to the simulation while a host runs.
 
-Programs are run as they are, so what they take from the standard library (sockets, names, clocks, randomness, threads) must be the
-host's.  While a world is driven some attributes of standard modules are replaced by functions that ask whether the code that calls is a
-host's: if it is, the host's own answer; if not (the simulator itself, a test between two steps, another thread), the real one.  When
-the world is not driven everything is as it was.
+Programs run unmodified, so their sockets, files, clocks, random numbers and threads must be simulated.  While a world is being stepped
+("driven"), some attributes of standard modules are replaced by wrappers.  A wrapper calls the simulated function if the caller is a host's
+program.  For any other caller, such as the simulator or another thread, it calls the real function.
 
-A host that uses nothing of this pays nothing: a few attributes are set when driving begins, and set back when it ends.
+The attributes are replaced when driving starts and restored when it ends.  A host that does not use them pays nothing more.
 """
 
 from ..platform import require_posix

@@ -1,4 +1,4 @@
-"""Whose code is running: the world that is driven, the thread that drives it, and the machine whose slice it is.
+"""Track which world each thread is driving, and which host's code is running.
 
 A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `tracing.py`).
 """
@@ -24,12 +24,12 @@ _driven: list[tuple[World | None, int, Probe]] = []
 
 
 def begin(world: World) -> None:
-    """This thread drives a world from now on; worlds nest."""
+    """Mark this thread as driving `world`.  Calls may nest."""
     _driven.append((world, get_ident(), Probe()))
 
 
 def end() -> None:
-    """It does so no more."""
+    """Undo the latest `begin`."""
     _driven.pop()
 
 
@@ -44,7 +44,7 @@ def in_main_thread() -> bool:
 
 
 def nested() -> bool:
-    """True if the world that is driven now is driven from within another."""
+    """Return True if the current world is being driven from inside another world."""
     return len(_driven) > 1
 
 
@@ -86,14 +86,14 @@ def in_debugger() -> bool:
 
 
 def stopped_by_debugger(world: World | None = None) -> bool:
-    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may ask."""
+    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this."""
     suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
     return any(probe.is_active(sys._current_frames().get(thread)) for thread, probe in suspects)
 
 
 @contextmanager
 def in_thread(thread: int, probe: Probe) -> Iterator[None]:
-    """The code that runs is that of another thread, which this one waits for.  `probe` was created in that thread."""
+    """Attribute `thread` to the current world inside the block, while the caller waits for it.  `probe` must belong to that thread."""
     _driven.append((_driven[-1][0], thread, probe))
     try:
         yield
@@ -103,7 +103,7 @@ def in_thread(thread: int, probe: Probe) -> Iterator[None]:
 
 @contextmanager
 def outside() -> Iterator[None]:
-    """What is called here is no program of a host, whatever was running."""
+    """Treat the code inside the block as outside every host, so that it gets the real standard library."""
     _driven.append((None, get_ident(), Probe()))
     try:
         yield

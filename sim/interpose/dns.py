@@ -1,4 +1,4 @@
-"""Names and addresses, as `socket.getaddrinfo` and its relatives give them to a host: its world's, and nobody else's."""
+"""Name resolution for hosts: `socket.getaddrinfo` and related functions, which know only the hosts of the world."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ def getaddrinfo(
     host: str | bytes | None,
     port: str | bytes | int | None,
     family: int = 0,
-    type: int = 0,  # noqa: A002  # as the standard library calls it
+    type: int = 0,  # noqa: A002  # the standard library's name
     proto: int = 0,
     flags: int = 0,
 ) -> list[Info]:
-    """As `socket.getaddrinfo`: IPv4 before IPv6, streams before datagrams.
+    """Simulate `socket.getaddrinfo`.  IPv4 comes before IPv6, and streams before datagrams.
 
     Raises:
-        socket.gaierror: no host of this world has such a name.
+        socket.gaierror: No host has that name.
     """
     name = host.decode("idna") if isinstance(host, bytes) else host
     found = _addresses(machine, name, flags)
@@ -53,7 +53,7 @@ def getaddrinfo(
 
 def _addresses(machine: Machine, name: str | None, flags: int) -> tuple[str, ...]:
     if not name:
-        return ("0.0.0.0", "::") if flags & socket.AI_PASSIVE else ("127.0.0.1", "::1")  # noqa: S104  # what a passive lookup gives
+        return ("0.0.0.0", "::") if flags & socket.AI_PASSIVE else ("127.0.0.1", "::1")  # noqa: S104  # the result of a passive lookup
     try:
         return (canonical(name),)
     except OSError:
@@ -73,7 +73,7 @@ def _port(port: str | bytes | int | None) -> int:
 
 
 def getnameinfo(machine: Machine, address: tuple[Any, ...], flags: int) -> tuple[str, str]:
-    """As `socket.getnameinfo`: the name of the host that has an address."""
+    """Simulate `socket.getnameinfo`."""
     where, port = address[0], address[1]
     found = machine_at(machine.world, machine, canonical(where))
     if found is None or flags & socket.NI_NUMERICHOST:
@@ -82,30 +82,30 @@ def getnameinfo(machine: Machine, address: tuple[Any, ...], flags: int) -> tuple
 
 
 def gethostname(machine: Machine) -> str:
-    """The host's name."""
+    """Return the host's name."""
     return machine.name
 
 
 def getfqdn(machine: Machine, name: str = "") -> str:
-    """The host's name: the world has one domain."""
+    """Return `name`, or the host's own name.  The world has no domains."""
     return name or machine.name
 
 
 def gethostbyname(machine: Machine, name: str) -> str:
-    """The IPv4 address of a host.
+    """Return the IPv4 address of a host.
 
     Raises:
-        socket.gaierror: no host of this world has such a name.
+        socket.gaierror: No host has that name.
     """
     info = getaddrinfo(machine, name, None, socket.AF_INET)
     return str(info[0][4][0])
 
 
 def gethostbyaddr(machine: Machine, address: str) -> tuple[str, list[str], list[str]]:
-    """The name of the host that has an address.
+    """Return the name, aliases and addresses of the host with `address`.
 
     Raises:
-        socket.herror: nobody has it.
+        socket.herror: No host has that address.
     """
     try:
         found = machine_at(machine.world, machine, canonical(address))

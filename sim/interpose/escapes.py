@@ -1,12 +1,12 @@
-"""Escapes: what a program does to the real world although everything was done to give it a simulated one.
+"""Detect escapes: calls with which a host's program reaches the real operating system.
 
-CPython tells of what leaves the process by audit events (PEP 578): opening files, connecting databases, sockets, starting processes.
-What the interposed functions do raises none of them, so an event that is raised while a host's code runs is something that was reached by
-another way: a C extension, or a function of the standard library that is not interposed.  Reading code is no escape.
+CPython raises audit events (PEP 578) for opening files, using sockets, starting processes and similar calls.  The simulated functions raise
+none.  An audit event during a host's code therefore comes from a C extension or from a function that is not interposed.  Reading source
+code is not an escape.
 
-By default an escape is an error at its call site, before anything has happened.  With `warn` it happens, is told of once per place, and
-counted.  `foreign.py` reports calls through `ctypes` in the same way.  Files, clocks and entropy that a C extension uses by itself raise no
-events; only the determinism check can find those.
+By default an escape raises an error before the call takes effect.  With the `warn` policy the call proceeds and is recorded once per source
+line.  `foreign.py` reports calls through `ctypes` in the same way.  A C extension that uses files, clocks or entropy directly raises no
+event, so only the determinism check can find it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ __all__ = ["POLICIES", "VARIABLE", "EscapeError", "report", "watch"]
 POLICIES = ("error", "warn")
 
 VARIABLE = "KILLPOINT_ESCAPES"
-"""The environment variable that holds the policy, so that processes that are started inherit it."""
+"""The environment variable that holds the policy, so that child processes inherit it."""
 
 _FILES = ("open", "sqlite3.connect", "os.truncate", "os.mkdir", "os.rename", "os.remove", "os.rmdir", "os.link", "os.symlink", "os.chmod")
 _METADATA = ("os.chown", "os.utime", "os.setxattr", "os.removexattr")
@@ -52,18 +52,18 @@ _WATCHED = _EVENTS | debugging.EVENTS
 """One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
 _INSTEAD = {"sqlite3.connect": "; `killpoint.sqlite.connect` opens a database on its simulated disk, and gives a connection of apsw"}
-"""What to use instead, by event."""
+"""Advice to append to the error, by audit event."""
 
 _WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
 _installed: list[bool] = []
 
 
 class EscapeError(RuntimeError):
-    """A simulated host reaches out of its world."""
+    """A simulated host tried to use the real operating system."""
 
 
 def watch() -> None:
-    """Look out for escapes, once per process and for good: an audit hook cannot be taken away.  It costs nothing outside of hosts."""
+    """Install the audit hook once per process.  It cannot be removed, but it ignores calls from outside hosts."""
     if not _installed:
         _installed.append(True)
         sys.addaudithook(_audit)
@@ -76,12 +76,12 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
                 debugging.audit(event, arguments)
             return
         machine = running.machine(own_callbacks=1)
-        if machine is not None and not _harmless(event, arguments):
+        if machine is not None and not _is_harmless(event, arguments):
             if not machine.alive:
-                raise OSError(errno.EIO, "the program that does this is dead")  # its clean-up code, which no kill would have run
+                raise OSError(errno.EIO, "the program that does this is dead")  # cleanup code that a real kill would not have run
             if event == _MAPPING:
                 raise OSError(errno.ENODEV, f"mmap: a file of {machine.name} can be mapped by mmap.mmap itself, and not by a subclass")
-            _escaped(machine, event, arguments)
+            _handle_escape(machine, event, arguments)
 
 
 def report(what: str, arguments: tuple[Any, ...]) -> None:
@@ -90,17 +90,17 @@ def report(what: str, arguments: tuple[Any, ...]) -> None:
     if machine is not None:
         if not machine.alive:
             raise OSError(errno.EIO, "the program that does this is dead")
-        _escaped(machine, what, arguments)
+        _handle_escape(machine, what, arguments)
 
 
-def _harmless(event: str, arguments: tuple[Any, ...]) -> bool:
-    """Reading code; databases in memory; memory that is mapped from no file, or from code; a package that sets itself up."""
+def _is_harmless(event: str, arguments: tuple[Any, ...]) -> bool:
+    """Return True for events that are not escapes: reading code, in-memory databases, anonymous maps and import-time setup."""
     if event in ("os.putenv", "os.unsetenv"):
         return _is_package_import(sys._getframe(1).f_back)
     if event == _MAPPING:
         return int(arguments[0]) < FIRST_DESCRIPTOR
     if any("__pycache__" in str(argument) or _is_below(sys.pycache_prefix, argument) for argument in arguments[:2]):
-        return True  # the interpreter keeps what it has compiled
+        return True  # bytecode caches
     if event == "open":
         path, _, flags = arguments
         return isinstance(path, int) or (isinstance(flags, int) and not flags & _WRITING and is_code(path))
@@ -120,9 +120,9 @@ def _is_below(folder: str | None, path: object) -> bool:
     return folder is not None and isinstance(path, str) and f"{path}/".startswith(f"{folder}/")
 
 
-def _escaped(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
+def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
-    where = _place(sys._getframe(2))
+    where = _user_location(sys._getframe(2))
     if os.environ.get(VARIABLE, POLICIES[0]) != "warn":
         how = f"`--escapes warn`, or {VARIABLE}=warn, lets it happen"
         instead = _INSTEAD.get(event, "")
@@ -132,8 +132,8 @@ def _escaped(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
     machine.world.escaped(machine, event, where)
 
 
-def _place(frame: FrameType | None) -> str:
-    """The program's line, `file:line in function`."""
+def _user_location(frame: FrameType | None) -> str:
+    """Return `file:line in function` for the innermost user frame."""
     while frame is not None:
         code = frame.f_code
         if is_program(code.co_filename):

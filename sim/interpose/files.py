@@ -167,7 +167,7 @@ class HostFile(io.RawIOBase):
         try:
             return self._file.write(as_bytes(data))
         except OSError:
-            # The buffer of a dead program is lost, and its finalizer cannot report that.  Only once: a ghost must come to an end.
+            # A killed program's buffer is lost, and its finalizer cannot handle the error.  Hide it only once, so that a write loop ends.
             if self._died or self._files.alive:
                 raise
             self._died = True

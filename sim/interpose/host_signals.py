@@ -1,8 +1,8 @@
-"""Signals of a host: those that its program sends to itself, and alarms that it sets, in virtual time.
+"""Simulated signals: those that a host's program sends to itself, and its alarms in virtual time.
 
-A handler is that of one incarnation.  It is called at once by `raise_signal` and `os.kill`, and by an alarm from the event loop, since a
-host that blocks stands still.  A signal without a handler does what signal(7) says: mostly it ends the program, which is a crash.
-There are no other processes, so no other signals come.
+Handlers belong to one incarnation.  `raise_signal` and `os.kill` call a handler at once.  An alarm calls it from the event loop, so it
+cannot interrupt a blocking call.  A signal without a handler has its default action from signal(7), which usually ends the program and
+counts as a crash.  There are no other processes to send signals.
 """
 
 from __future__ import annotations
@@ -32,55 +32,55 @@ _FIXED = (signal.SIGKILL, signal.SIGSTOP)
 
 
 class HostInterrupt(KeyboardInterrupt):
-    """A host has sent itself SIGINT: its own affair, and not Ctrl-C of who simulates it."""
+    """A SIGINT that a host sent to itself, as opposed to the user's Ctrl-C."""
 
 
 def _interrupt(_number: int, _frame: object) -> NoReturn:
-    """As `signal.default_int_handler`."""
+    """Replace `signal.default_int_handler` for hosts."""
     raise HostInterrupt
 
 
 class Signals:
-    """What one incarnation of a program does about signals."""
+    """The signal handlers and interval timers of one incarnation."""
 
     def __init__(self, handle: object) -> None:
         self.handle = handle
         self.handlers: dict[int, Any] = {signal.SIGINT: signal.default_int_handler, signal.SIGPIPE: signal.SIG_IGN}
         self.timers: dict[int, tuple[float, float, object]] = {}
-        """By kind of interval timer: when it is due, by the host's clock, its interval, and what tells it from earlier ones."""
+        """For each kind of timer: its due time on the host's clock, its interval, and a token that identifies this setting."""
 
 
-def _of(machine: Machine) -> Signals:
+def _signals_of(machine: Machine) -> Signals:
     if machine.signals is None or machine.signals.handle is not machine.handle:
         machine.signals = Signals(machine.handle)
     return machine.signals
 
 
-def _known(number: int) -> int:
+def _check_signal(number: int) -> int:
     if not 0 < number < signal.NSIG:
         raise ValueError("signal number out of range")
     return int(number)
 
 
 def _signal(machine: Machine, number: int, handler: Any) -> Any:
-    """As `signal.signal`."""
+    """Simulate `signal.signal`."""
     if threads.current() is not None:
         raise ValueError("signal only works in main thread of the main interpreter")
     if handler not in (signal.SIG_IGN, signal.SIG_DFL) and not callable(handler):
         raise TypeError("signal handler must be signal.SIG_IGN, signal.SIG_DFL, or a callable object")
-    if _known(number) in _FIXED:
+    if _check_signal(number) in _FIXED:
         raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
     before = _getsignal(machine, number)
-    _of(machine).handlers[int(number)] = handler
+    _signals_of(machine).handlers[int(number)] = handler
     return before
 
 
 def _getsignal(machine: Machine, number: int) -> Any:
-    return _of(machine).handlers.get(_known(number), signal.SIG_DFL)
+    return _signals_of(machine).handlers.get(_check_signal(number), signal.SIG_DFL)
 
 
 def _raise(machine: Machine, number: int) -> None:
-    """A signal reaches the program."""
+    """Deliver a signal to the program."""
     handler = _getsignal(machine, number)
     if handler is signal.default_int_handler:
         handler = _interrupt
@@ -95,13 +95,13 @@ def _raise(machine: Machine, number: int) -> None:
 
 
 def die(machine: Machine, why: str, status: int) -> NoReturn:
-    """The process ends at once, without any clean-up; this is told of as a crash, whatever the status."""
+    """End the host's process at once, without cleanup.  This counts as a crash, whatever the status."""
     machine.world.exit_now(machine, why)
     raise SystemExit(status)
 
 
 def _kill(machine: Machine, pid: int, number: int) -> None:
-    """As `os.kill`, where there is one process."""
+    """Simulate `os.kill`.  The host's own process is the only one."""
     if pid not in (0, os.getpid()):
         raise ProcessLookupError(errno.ESRCH, os.strerror(errno.ESRCH))
     if number:
@@ -109,39 +109,39 @@ def _kill(machine: Machine, pid: int, number: int) -> None:
 
 
 def _pthread_kill(machine: Machine, _thread: int, number: int) -> None:
-    """A signal to a thread is one to the process, whose main thread runs the handler."""
+    """Simulate `signal.pthread_kill` by signalling the whole process."""
     if number:
         _raise(machine, number)
 
 
 def _setitimer(machine: Machine, which: int, seconds: float, interval: float = 0.0) -> tuple[float, float]:
-    """As `signal.setitimer`.  A program takes no processor time that could be counted, so all timers count time that passes."""
+    """Simulate `signal.setitimer`.  Programs use no CPU time, so every kind of timer counts elapsed time."""
     if which not in _INTERVALS or seconds < 0 or interval < 0:
         raise signal.ItimerError(errno.EINVAL, os.strerror(errno.EINVAL))
     before = _getitimer(machine, which)
-    _of(machine).timers.pop(which, None)
+    _signals_of(machine).timers.pop(which, None)
     if seconds:
         there = trio.lowlevel.current_trio_token
-        _set(machine, which, seconds, interval, there() if threads.current() is None else trio.from_thread.run_sync(there))
+        _start_timer(machine, which, seconds, interval, there() if threads.current() is None else trio.from_thread.run_sync(there))
     return before
 
 
 def _getitimer(machine: Machine, which: int) -> tuple[float, float]:
-    due, interval, _ = _of(machine).timers.get(which, (0.0, 0.0, None))
+    due, interval, _ = _signals_of(machine).timers.get(which, (0.0, 0.0, None))
     return (max(due - machine.clock.monotonic(), 1e-6) if due else 0.0), interval
 
 
-def _set(machine: Machine, which: int, seconds: float, interval: float, token: trio.lowlevel.TrioToken) -> None:
-    signals, mark = _of(machine), object()
+def _start_timer(machine: Machine, which: int, seconds: float, interval: float, token: trio.lowlevel.TrioToken) -> None:
+    signals, mark = _signals_of(machine), object()
     due = machine.clock.monotonic() + seconds
     signals.timers[which] = due, interval, mark
 
     def ring() -> None:
-        """In the event loop."""
+        """Fire the timer.  This runs in the host's event loop."""
         if signals.timers.get(which, (0.0, 0.0, None))[2] is mark:
             del signals.timers[which]
             if interval:
-                _set(machine, which, interval, interval, token)
+                _start_timer(machine, which, interval, interval, token)
             _raise(machine, _INTERVALS[which])
 
     def later() -> None:
@@ -158,7 +158,7 @@ def _alarm(machine: Machine, seconds: int) -> int:
 
 
 def _nothing(_machine: Machine, *_: Any) -> None:
-    """How a system call goes on that a signal interrupts: here none is."""
+    """Ignore `signal.siginterrupt`, because signals never interrupt simulated system calls."""
 
 
 def _mask(_machine: Machine, _how: int, _mask: Any) -> set[int]:
@@ -180,10 +180,10 @@ def _modules() -> tuple[tuple[Any, str, Callable[..., Any]], ...]:
 
 
 REPLACED = _modules()
-"""Functions of `signal` and `os`, and what they do for hosts."""
+"""The replaced functions of `signal` and `os`, as (module, name, replacement)."""
 
 NATIVES = (Native(signal.raise_signal, lambda machine, _real, number: _raise(machine, number)),)
-"""The same, whoever holds it: missed, it would end the process that simulates, and no audit event tells of it."""
+"""`raise_signal` is patched in place.  An unpatched reference would kill the simulator without any audit event."""
 
 abort = partial(die, why="the program called os.abort()", status=128 + signal.SIGABRT)
-"""As `os.abort`."""
+"""The replacement for `os.abort`."""

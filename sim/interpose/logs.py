@@ -1,11 +1,10 @@
-"""Logging: every incarnation of a host has handlers of its own on every logger, and none at first.
+"""Give each incarnation of a host its own logging handlers, initially none.
 
-Loggers are shared by everything in the process.  A `FileHandler` that one host adds to one would be asked to write what others log, on a
-disk that is not theirs, and for the next run too; and a program that asks "has this logger handlers?" before it adds some, as many do,
-would find those of another host.  So while a world is driven `Logger.handlers` is looked up by whose code is running.  The root logger
-also has a listener, the world's, that programs do not see.
+Loggers are shared by the whole process.  Otherwise one host's `FileHandler` would receive the records of other hosts and of later runs.  A
+program that checks for existing handlers before adding its own would also find another host's.  So while a world is driven,
+`Logger.handlers` depends on the running host.  The root logger also has a hidden handler, with which the world captures records.
 
-Levels are shared by the hosts of a world, and are what they were when it is over.
+Levels are shared by the hosts of a world and restored when the world ends.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _set_level = logging.Logger.setLevel
 
 
 class _RootHandlers(list[logging.Handler]):
-    """What a host has added to the root logger; who walks through it for a record meets the world's listener first."""
+    """A host's handlers on the root logger.  Iteration yields the world's hidden listener first."""
 
     def __init__(self, listener: logging.Handler) -> None:
         super().__init__()
@@ -44,7 +43,7 @@ class _RootHandlers(list[logging.Handler]):
 
 
 class HostHandlers:
-    """The attribute `handlers` of loggers, while a world is driven."""
+    """A descriptor that replaces `Logger.handlers` while a world is driven."""
 
     def __get__(self, logger: logging.Logger | None, _owner: type | None = None) -> Any:
         if logger is None:
@@ -52,7 +51,7 @@ class HostHandlers:
         machine = running.machine()
         if machine is None:
             return logger.__dict__["handlers"]
-        own = _own(machine)
+        own = _handlers_of(machine)
         if logger.name not in own:
             own[logger.name] = _RootHandlers(machine.world.drive.listener) if logger is logging.root else []
         return own[logger.name]
@@ -62,31 +61,31 @@ class HostHandlers:
         if machine is None:
             logger.__dict__["handlers"] = handlers
             return
-        logger.__dict__.setdefault("handlers", [])  # of a logger that is made now
+        logger.__dict__.setdefault("handlers", [])  # for a logger that is being created
         if logger is logging.root:
             handlers, given = _RootHandlers(machine.world.drive.listener), handlers
             handlers.extend(given)
-        _own(machine)[logger.name] = handlers
+        _handlers_of(machine)[logger.name] = handlers
 
 
-def _own(machine: Machine) -> dict[str, list[logging.Handler]]:
+def _handlers_of(machine: Machine) -> dict[str, list[logging.Handler]]:
     if machine.loggers is None or machine.loggers[0] is not machine.handle:
         machine.loggers = machine.handle, {}
     return machine.loggers[1]
 
 
-def _level(real: Callable[..., None]) -> Callable[..., None]:
+def _wrap_set_level(real: Callable[..., None]) -> Callable[..., None]:
     def either(logger: logging.Logger, level: int | str) -> None:
         machine = running.machine()
-        if machine is not None and logger is not logging.root:  # whose level the drive looks after
+        if machine is not None and logger is not logging.root:  # `Drive` restores the root logger's level
             machine.world.drive.levels.setdefault(logger, logger.level)
         real(logger, level)
 
     return either
 
 
-def _told_by_host(real: Callable[..., None]) -> Callable[..., None]:
-    """What a record says of the process and not of the host: for how long there has been one, and which thread this is."""
+def _wrap_record_init(real: Callable[..., None]) -> Callable[..., None]:
+    """Wrap `LogRecord.__init__` so that `relativeCreated` and `thread` describe the host and not the real process."""
 
     @wraps(real)
     def begin(record: logging.LogRecord, *args: Any, **kwargs: Any) -> None:
@@ -94,25 +93,25 @@ def _told_by_host(real: Callable[..., None]) -> Callable[..., None]:
         machine = running.machine()
         if machine is not None:
             record.relativeCreated = round((record.created - machine.began) * 1000, 3)
-            # The main thread has the number of its process; the others' is made of their name, since they are used again.
+            # Real threads are reused, so derive the id from the thread's name.  The main thread gets the process id.
             record.thread = record.process if threads.current() is None else crc32((record.threadName or "").encode())
 
     return begin
 
 
 def _shut_down(_machine: Machine, *_: Any) -> None:
-    """Handlers are not listed by host, and those that matter have written everything already."""
+    """Ignore `logging.shutdown`, which would close the handlers of all hosts."""
 
 
 REPLACED = (
-    (logging.Logger, "setLevel", _level(_set_level)),
-    (logging.LogRecord, "__init__", _told_by_host(logging.LogRecord.__init__)),
+    (logging.Logger, "setLevel", _wrap_set_level(_set_level)),
+    (logging.LogRecord, "__init__", _wrap_record_init(logging.LogRecord.__init__)),
 )
 REFUSED: tuple[tuple[Any, str, Callable[..., Any]], ...] = ((logging, "shutdown", _shut_down),)
 
 
 def forget(world: World) -> None:
-    """Give loggers the levels back that they had before hosts of this world changed them."""
+    """Restore the logger levels that the hosts of `world` changed."""
     levels = world.drive.levels
     while levels:
         logger, level = levels.popitem()

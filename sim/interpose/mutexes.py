@@ -1,8 +1,8 @@
-"""Locks that the threads of a host wait for, in virtual time: what `threading` and `queue` build everything else from.
+"""Simulated locks, on which `threading` and `queue` build their other primitives.
 
-A thread that waits for a lock lets others of its host go on (`threads.py`); a real lock would stop all of them for ever, since no two run
-at the same time.  The event loop cannot be left like that: where it waits with a time-out its host stands still for so long, and where
-it waits without one, for a thread that sleeps, it is told so.  Locks that a module has made when it was imported are real ones.
+Only one thread runs at a time (see `threads.py`), so waiting for a real lock would deadlock.  A thread that waits for a simulated lock lets
+the rest of its host run.  The event loop cannot do that.  If it waits with a timeout, the host pauses for that long.  If it waits without
+one, it gets an error.  Locks that were created outside a host, such as at import, are real.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 __all__ = ["REPLACED", "HostLock"]
 
 
-class _Turn:
-    """A thread that waits for a lock, and the task that waits for it."""
+class _Waiter:
+    """A thread's place in the queue of a lock."""
 
     __slots__ = ("_machine", "_task", "come")
 
@@ -35,14 +35,14 @@ class _Turn:
         self.come = False
 
     def give(self) -> None:
-        """The lock is its own now."""
+        """Grant the lock to this waiter and wake it."""
         self.come = True
         if self._task is not None and self._machine.engine is not None:
             self._machine.engine.reschedule(self._task, outcome.Value(None))
             self._task = None
 
     async def wait(self, seconds: float) -> None:
-        """Wait until then, or for so long."""
+        """Wait until the lock is granted, for at most `seconds`."""
         with trio.move_on_after(seconds):
             if self.come:
                 await checkpoint()
@@ -57,18 +57,18 @@ class _Turn:
 
 
 class HostLock:
-    """As `threading.Lock`; who has waited longest gets it first."""
+    """A simulated `threading.Lock` that serves waiters in FIFO order."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._locked = False
-        self._turns: deque[_Turn] = deque()
+        self._waiters: deque[_Waiter] = deque()
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
-        """Take the lock, and wait for it if that is asked for.
+        """Acquire the lock like `threading.Lock.acquire`, waiting in virtual time.
 
         Raises:
-            RuntimeError: the event loop would wait for ever.
+            RuntimeError: The event loop would wait forever.
         """
         if not blocking and timeout != -1:
             raise ValueError("can't specify a timeout for a non-blocking call")
@@ -87,26 +87,26 @@ class HostLock:
                 raise RuntimeError(f"{what}, so nobody can give it back: wait in trio.to_thread.run_sync, or use trio's own locks")
             self._machine.clock.block(seconds)
             return False
-        turn = _Turn(self._machine)
-        self._turns.append(turn)
+        waiter = _Waiter(self._machine)
+        self._waiters.append(waiter)
         try:
-            thread.wait(lambda: turn.wait(seconds))
+            thread.wait(lambda: waiter.wait(seconds))
         finally:
-            if not turn.come:
-                self._turns.remove(turn)
-        return turn.come
+            if not waiter.come:
+                self._waiters.remove(waiter)
+        return waiter.come
 
     def release(self) -> None:
-        """Give it back, or to the next that waits."""
+        """Release the lock, or pass it to the next waiter."""
         if not self._locked:
             raise RuntimeError("release unlocked lock")
-        if self._turns:
-            self._turns.popleft().give()
+        if self._waiters:
+            self._waiters.popleft().give()
         else:
             self._locked = False
 
     def locked(self) -> bool:
-        """True while somebody has it."""
+        """Return True if the lock is held."""
         return self._locked
 
     def __enter__(self) -> bool:
@@ -119,16 +119,16 @@ class HostLock:
         raise TypeError("cannot pickle '_thread.lock' object")
 
     def _at_fork_reinit(self) -> None:
-        """There are no other processes."""
+        """Do nothing, because hosts cannot fork."""
 
 
 def _recursive(_machine: Machine, *_: Any) -> Any:
-    """As `threading.RLock`: the one in Python, which is made of a lock of the host's."""
+    """Return the pure-Python `RLock`, which is built on a simulated lock."""
     return threading._PyRLock()  # type: ignore[attr-defined]
 
 
 def _simple_queue(_machine: Machine) -> Any:
-    """As `queue.SimpleQueue`: the one in Python."""
+    """Return the pure-Python `SimpleQueue`, which is built on a simulated lock."""
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
 
 
@@ -138,4 +138,4 @@ REPLACED = (
     (threading, "RLock", _recursive),
     (queue, "SimpleQueue", _simple_queue),
 )
-"""Functions that make locks, and what they make for hosts."""
+"""The replaced factories, as (module, name, replacement)."""

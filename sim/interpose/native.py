@@ -1,13 +1,12 @@
-"""Replacing what a built-in function does, for whoever holds it.
+"""Patch a built-in function in place, so that every reference to it is affected.
 
-Replacing `time.monotonic` in its module does not reach a module that has said `from time import monotonic`.  So the function object
-itself is changed while a world is driven: it points to a `PyMethodDef`, which holds the C code, and to the object that this code is given
-first, commonly its module.  Both are replaced: the code by the function of CPython's own with which C calls any Python object, and the
-object by the function that is to be called.  So a call of `monotonic()` is a call from Python to Python, and exceptions pass it as they
-pass every other: of the watchdog, of Ctrl-C, of too deep a recursion.  (A callback of `ctypes` in place of the C code lets none pass: it
-then returns whatever happens to be in memory.)
+Replacing `time.monotonic` in its module misses code that ran `from time import monotonic`.  So the function object itself is changed while
+a world is driven.  That object points to a `PyMethodDef` with the C code, and to the first argument of that code, usually its module.  The
+code is replaced by one of CPython's generic call functions, such as `PyObject_Call`, and the first argument by a Python wrapper.
 
-Cost: two tenths of a microsecond per call of such a function while a world is driven.
+Exceptions such as Ctrl-C and the watchdog's therefore propagate normally.  A `ctypes` callback would swallow them and return garbage.
+
+Cost: 0.2 microseconds per call while a world is driven.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _CALLS = {
     _ONE: "PyObject_CallOneArg",
     _FAST | _KEYWORDS: "PyObject_Vectorcall",
 }
-"""What calls an object with arguments as a function of that convention is given them."""
+"""For each calling convention, the C API function that takes its arguments in the same form."""
 
 
 class _MethodDef(ctypes.Structure):
@@ -38,7 +37,7 @@ class _MethodDef(ctypes.Structure):
 
 
 class _Target(ctypes.Structure):
-    """What a function object calls, and with what first."""
+    """The two fields of a built-in function object that are patched."""
 
     _fields_ = (("definition", ctypes.c_void_p), ("first", ctypes.c_void_p))
 
@@ -51,9 +50,10 @@ _new_function = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_o
 
 
 class Native:
-    """One built-in function, and what it does for hosts: `simulated(machine, real, *arguments)`, where `real` is the function as it was.
+    """A patch for one built-in function.
 
-    `caller` gives the machine whose program calls, or None if it is no program of a host.
+    Hosts get `simulated(machine, real, *arguments)`, where `real` is the original function.  `caller` returns the calling machine, or None
+    outside hosts.
     """
 
     __slots__ = ("_definition", "_function", "_ours", "_place", "_real", "real")
@@ -69,17 +69,17 @@ class Native:
         self._definition = _MethodDef(definition.name, call, definition.flags, definition.doc)
         real = self.real = _new_function(target.definition, function.__self__, None)
 
-        def either(*args: Any, **kwargs: Any) -> Any:
+        def dispatch(*args: Any, **kwargs: Any) -> Any:
             machine = caller()
             return real(*args, **kwargs) if machine is None else simulated(machine, real, *args, **kwargs)
 
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(either))  # the function object's reference, whether it has it now or not
-        self._ours = bytes(_Target(ctypes.addressof(self._definition), id(either)))
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(dispatch))  # the function object's reference, kept even while unpatched
+        self._ours = bytes(_Target(ctypes.addressof(self._definition), id(dispatch)))
 
     def replace(self) -> None:
-        """From now on hosts get what is simulated."""
-        self._place[:] = self._ours  # both halves at once: no other thread runs meanwhile
+        """Apply the patch."""
+        self._place[:] = self._ours  # one write, so that no thread sees half of it
 
     def restore(self) -> None:
-        """Everybody gets the real one again."""
+        """Remove the patch."""
         self._place[:] = self._real

@@ -1,4 +1,4 @@
-"""Replacing attributes of standard modules while a world is driven."""
+"""Replace attributes of standard modules while a world is driven."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _REAL_SOCKET = socket.socket
 
 
 class _SocketClass(type):
-    """The class of `socket.socket` while a world is driven: hosts get simulated ones, everybody else real ones."""
+    """The metaclass of the replacement for `socket.socket`.  Hosts get simulated sockets, and other callers get real ones."""
 
     def __call__(cls, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None) -> Any:  # noqa: A002
         machine = running.machine()
@@ -54,7 +54,7 @@ class _SocketClass(type):
         return make(machine, socket.AF_INET if family == -1 else family, socket.SOCK_STREAM if type == -1 else type, max(proto, 0))
 
     def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> Any:
-        # A module that is imported meanwhile and has a subclass of `socket.socket` means the real one.
+        # A module that is imported during a run may subclass `socket.socket`.  Give it the real base class.
         if not bases:
             return super().__new__(mcs, name, bases, namespace)
         real = tuple(_REAL_SOCKET if isinstance(base, _SocketClass) else base for base in bases)
@@ -68,11 +68,11 @@ class _SocketClass(type):
 
 
 class _Socket(metaclass=_SocketClass):
-    """What `socket.socket` is while a world is driven."""
+    """The replacement for `socket.socket` while a world is driven."""
 
 
-def _of_host(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
-    """The function that asks who calls."""
+def _dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a wrapper that calls `simulated(machine, ...)` for hosts and `real` for other callers."""
 
     @wraps(real)
     def either(*args: Any, **kwargs: Any) -> Any:
@@ -82,8 +82,8 @@ def _of_host(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callabl
     return either
 
 
-def _of_host_or_real(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
-    """The same for a function that may have to do with the real one after all."""
+def _dispatch_with_real(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a wrapper like `_dispatch`, which also passes `real` to `simulated`."""
 
     @wraps(real)
     def either(*args: Any, **kwargs: Any) -> Any:
@@ -93,8 +93,8 @@ def _of_host_or_real(real: Callable[..., Any], simulated: Callable[..., Any]) ->
     return either
 
 
-def _class_of_host(real: type, simulated: Callable[..., Any], made: type) -> type:
-    """Return a stand-in for a class.  Calling it gives hosts an instance of `made`, and others a real one.  Its subclasses are real."""
+def _dispatch_class(real: type, simulated: Callable[..., Any], made: type) -> type:
+    """Return a replacement for a class.  Calling it gives hosts an instance of `made`, and others a real one.  Its subclasses are real."""
 
     class Dispatch(ABCMeta):  # so that a subclass may also derive from an abstract class
         def __call__(cls, *args: Any, **kwargs: Any) -> Any:
@@ -106,7 +106,7 @@ def _class_of_host(real: type, simulated: Callable[..., Any], made: type) -> typ
         def __subclasscheck__(cls, kind: type) -> bool:
             return issubclass(kind, (real, made)) if cls is stand_in else super().__subclasscheck__(kind)
 
-    create = _of_host_or_real(real, simulated)
+    create = _dispatch_with_real(real, simulated)
     stand_in = Dispatch(real.__name__, (real,), {"__module__": real.__module__, "__doc__": real.__doc__})
     return stand_in
 
@@ -119,8 +119,8 @@ def _from_stdlib_socket(real: Callable[..., Any]) -> Callable[..., Any]:
     return either
 
 
-def _drawn_by_host(name: str) -> Callable[..., Any]:
-    """A function of `random`, of the host's own generator; what would seed that does nothing, since the run's seed has done it."""
+def _host_random_function(name: str) -> Callable[..., Any]:
+    """Return the `random` function `name` on the host's generator.  Seeding is ignored, because the run's seed decides."""
     return lambda machine, *args, **kwargs: None if name in ("seed", "setstate") else getattr(machine.entropy, name)(*args, **kwargs)
 
 
@@ -134,7 +134,7 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
 )
 
 _OS = {
-    name: _of_host_or_real(getattr(os, name), simulated)
+    name: _dispatch_with_real(getattr(os, name), simulated)
     for name, simulated in (posix.FUNCTIONS | locks.OS_FUNCTIONS).items()
     if hasattr(os, name)
 }
@@ -147,36 +147,36 @@ _SUPPORTS = {
 
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     (socket, "socket", _Socket),
-    *((socket, name, _of_host(getattr(socket, name), getattr(names, name))) for name in names.__all__),
-    *((random, name, _of_host(getattr(random, name), _drawn_by_host(name))) for name in randomness.FUNCTIONS),
-    *((module, "open", _of_host_or_real(open, files.open_file)) for module in (builtins, io)),
-    (io, "FileIO", _class_of_host(io.FileIO, files.open_raw, files.HostFile)),
-    (mmap, "mmap", _class_of_host(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
+    *((socket, name, _dispatch(getattr(socket, name), getattr(names, name))) for name in names.__all__),
+    *((random, name, _dispatch(getattr(random, name), _host_random_function(name))) for name in randomness.FUNCTIONS),
+    *((module, "open", _dispatch_with_real(open, files.open_file)) for module in (builtins, io)),
+    (io, "FileIO", _dispatch_class(io.FileIO, files.open_raw, files.HostFile)),
+    (mmap, "mmap", _dispatch_class(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
     *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
     *foreign.REPLACED,
-    *((module, name, _of_host(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
-    *((fcntl, name, _of_host_or_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
-    (os, "_exit", _of_host(os._exit, refusals.exit_now)),
-    (os, "abort", _of_host(os.abort, host_signals.abort)),
-    (tempfile, "_gettempdir", _of_host(tempfile._gettempdir, files.temporary_folder)),  # type: ignore[attr-defined]
-    (tempfile, "_get_candidate_names", _of_host(tempfile._get_candidate_names, files.temporary_names)),  # type: ignore[attr-defined]
-    *((module, name, _of_host_or_real(getattr(module, name), simulated)) for module, name, simulated in SLEEPING),
-    *((select, name, _of_host(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
-    *((kind, at, staticmethod(_of_host(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
+    *((module, name, _dispatch(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
+    *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
+    (os, "_exit", _dispatch(os._exit, refusals.exit_now)),
+    (os, "abort", _dispatch(os.abort, host_signals.abort)),
+    (tempfile, "_gettempdir", _dispatch(tempfile._gettempdir, files.temporary_folder)),  # type: ignore[attr-defined]
+    (tempfile, "_get_candidate_names", _dispatch(tempfile._get_candidate_names, files.temporary_names)),  # type: ignore[attr-defined]
+    *((module, name, _dispatch_with_real(getattr(module, name), simulated)) for module, name, simulated in SLEEPING),
+    *((select, name, _dispatch(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
+    *((kind, at, staticmethod(_dispatch(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
     *logs.REPLACED,
     *finalizers.REPLACED,
-    (platform, "node", _of_host(platform.node, lambda machine: machine.name)),
-    (uuid, "uuid1", _of_host(uuid.uuid1, randomness.uuid1)),
-    (uuid, "getnode", _of_host(uuid.getnode, randomness.getnode)),
+    (platform, "node", _dispatch(platform.node, lambda machine: machine.name)),
+    (uuid, "uuid1", _dispatch(uuid.uuid1, randomness.uuid1)),
+    (uuid, "getnode", _dispatch(uuid.getnode, randomness.getnode)),
     *((module, "from_stdlib_socket", _from_stdlib_socket(module.from_stdlib_socket)) for module in MODULES),
 )
-"""What is replaced by what: made once, since driving begins and ends often."""
+"""All replacements, as (owner, name, replacement).  They are built once, because driving starts and stops often."""
 
 _OF_CLASSES = tuple((owner, name, replacement) for owner, name, replacement in _REPLACED if isinstance(owner, type))
 
 
 def _of_modules() -> Iterator[tuple[dict[str, Any], dict[str, Any]]]:
-    """The names of each module, and those of them that are replaced: one update of a dictionary takes a tenth of so many `setattr`."""
+    """Yield each module's namespace with its replacements.  One `dict.update` is ten times as fast as many `setattr` calls."""
     replaced: dict[ModuleType, dict[str, Any]] = {}
     for owner, name, replacement in _REPLACED:
         if not isinstance(owner, type):
@@ -188,22 +188,22 @@ def _of_modules() -> Iterator[tuple[dict[str, Any], dict[str, Any]]]:
 _OF_MODULES = tuple(_of_modules())
 
 
-platform.uname()  # kept by `platform` for good, so it had better be the real one
+platform.uname()  # `platform` caches this, so fill the cache with real values
 
 
-def _rebind_what_was_bound_early() -> None:
-    """Classes of the standard library that keep functions of `os` of their own get functions that ask who calls."""
+def _rebind_captured_functions() -> None:
+    """Patch the references to `os` functions that classes of the standard library captured at import."""
     for method in vars(tempfile._TemporaryFileCloser).values():  # type: ignore[attr-defined]
         if getattr(method, "__defaults__", None):
-            unlink = _of_host_or_real(os.unlink, posix.FUNCTIONS["unlink"])
+            unlink = _dispatch_with_real(os.unlink, posix.FUNCTIONS["unlink"])
             method.__defaults__ = tuple(unlink if value is os.unlink else value for value in method.__defaults__)
     for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
-        # Since Python 3.14 it is a method of its own, with another result, which asks `os` when it is called.
+        # Python 3.14 has its own method here, which looks up `os.scandir` on each call.
         if getattr(vars(globber).get("scandir"), "__func__", None) is os.scandir:
-            globber.scandir = staticmethod(_of_host_or_real(os.scandir, posix.FUNCTIONS["scandir"]))  # type: ignore[attr-defined]
+            globber.scandir = staticmethod(_dispatch_with_real(os.scandir, posix.FUNCTIONS["scandir"]))  # type: ignore[attr-defined]
 
 
-_rebind_what_was_bound_early()
+_rebind_captured_functions()
 
 _NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES)
 
@@ -214,14 +214,14 @@ _BY_IDENTITY = {
     if not isinstance(module, type) and (module in (io, mmap) or not isinstance(getattr(module, name), type))
 }
 _EARLY = ("tarfile", "bz2", "tokenize")
-"""Modules of the standard library that have bound `open` to a name of theirs."""
+"""Modules of the standard library that keep their own reference to `open`."""
 _seen: set[str] = set()
 
 
 def rebind_imported_names() -> None:
-    """`from os import rename` gives a module a name of its own, which nothing done to `os` reaches: such names are replaced where they are.
+    """Replace references such as `from os import rename`, which patching `os` does not reach.
 
-    Done once per module and for good: whoever is no host goes on to get the real function.
+    Each module is patched once and permanently.  Callers outside hosts still get the real function.
     """
     if len(sys.modules) == len(_seen):
         return
@@ -244,7 +244,7 @@ def rebind_imported_names() -> None:
 
 
 class Interposition:
-    """While entered, what the standard library does for hosts is what their world does."""
+    """A context manager that redirects the standard library to `world` for its hosts."""
 
     __slots__ = ("_handlers", "_logs", "_of_classes", "_of_modules", "_world", "_zone")
 
@@ -261,7 +261,7 @@ class Interposition:
         self._handlers.__enter__()
         self._logs = "handlers" not in vars(logging.Logger)
         if self._logs:
-            logging.Logger.handlers = logs.HostHandlers()  # type: ignore[assignment]  # for the time being
+            logging.Logger.handlers = logs.HostHandlers()  # type: ignore[assignment]  # until `__exit__`
         self._of_modules = [tuple(map(present.__getitem__, replaced)) for present, replaced in _OF_MODULES]
         for present, replaced in _OF_MODULES:
             present.update(replaced)
@@ -273,7 +273,7 @@ class Interposition:
 
     def __exit__(self, *_: object) -> None:
         self._handlers.__exit__()
-        # A world that is driven from within another one's host leaves that one's in place.
+        # A nested world leaves the outer world's patches in place.
         if not running.nested():
             for native in _NATIVES:
                 native.restore()

@@ -1,7 +1,7 @@
-"""Asking which sockets are ready: `select.select`, `select.poll` and `select.epoll`, and `selectors` over them.
+"""Simulated `select.select`, `select.poll` and `select.epoll`, on which `selectors` builds.
 
-What is ready at once is told at once.  A call that waits does so in a thread of the host, where others go on; elsewhere a host that blocks
-stands still, as with `time.sleep`, and sees afterwards what has come.  Simulated files are always ready.
+A call returns at once if a descriptor is ready.  Otherwise a host thread waits while the rest of its host runs.  In the event loop the
+whole host pauses for the timeout, as in `time.sleep`.  Simulated files are always ready.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _Found = TypeVar("_Found")
 
 
 def _number(file: Any) -> int:
-    """The descriptor of what a program names: itself, or what its `fileno` says."""
+    """Return the descriptor of an integer or of an object with `fileno`."""
     number = file if isinstance(file, int) else getattr(file, "fileno", lambda: None)()
     if not isinstance(number, int):
         raise TypeError("argument must be an int, or have a fileno() method.")
@@ -52,8 +52,8 @@ def _events(machine: Machine, number: int) -> int:
     return _FILE if _is_file(machine, number) else select.POLLNVAL
 
 
-def _look(machine: Machine, numbers: Iterable[int], look: Callable[[], _Found], seconds: float | None) -> _Found:
-    """What a look finds; if that is nothing, what it finds as soon as it finds something, or after so many seconds."""
+def _wait_for(machine: Machine, numbers: Iterable[int], look: Callable[[], _Found], seconds: float | None) -> _Found:
+    """Call `look` until its result is true or `seconds` have passed, and return the last result."""
     kernel = machine.kernel()
     kernel.catch_up(at_once=True)
     found = look()
@@ -71,21 +71,21 @@ def _look(machine: Machine, numbers: Iterable[int], look: Callable[[], _Found], 
 
 
 class _Poll:
-    """As `select.poll`."""
+    """A simulated `select.poll` object."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._wanted: dict[int, int] = {}
 
     def register(self, fd: Any, eventmask: int = select.POLLIN | select.POLLPRI | select.POLLOUT, /) -> None:
-        """Ask for a descriptor from now on."""
+        """Start polling `fd`."""
         self._wanted[_number(fd)] = eventmask
 
     def modify(self, fd: Any, eventmask: int, /) -> None:
-        """Ask for other events.
+        """Change the events that `fd` is polled for.
 
         Raises:
-            FileNotFoundError: the descriptor is not registered.
+            FileNotFoundError: The descriptor is not registered.
         """
         number = _number(fd)
         if number not in self._wanted:
@@ -93,34 +93,34 @@ class _Poll:
         self._wanted[number] = eventmask
 
     def unregister(self, fd: Any, /) -> None:
-        """Ask for it no more.
+        """Stop polling `fd`.
 
         Raises:
-            KeyError: it is not registered.
+            KeyError: The descriptor is not registered.
         """
         del self._wanted[_number(fd)]
 
     def poll(self, timeout: float | None = None, /) -> list[tuple[int, int]]:
-        """What is ready, by descriptor; waits for so many milliseconds, or for ever if there is no time-out, or a negative one."""
-        return _look(self._machine, self._wanted, self._ready, None if timeout is None or timeout < 0 else timeout / 1000)
+        """Return the ready (descriptor, events) pairs.  `timeout` is in milliseconds, and None or a negative value means no limit."""
+        return _wait_for(self._machine, self._wanted, self._ready, None if timeout is None or timeout < 0 else timeout / 1000)
 
     def _ready(self) -> list[tuple[int, int]]:
         found = [(number, _events(self._machine, number) & (wanted | _ALWAYS)) for number, wanted in self._wanted.items()]
         return [(number, events) for number, events in found if events]
 
 
-class _EdgePoll(_Poll):
-    """As `select.epoll`, and level-triggered whatever is asked for; EPOLLONESHOT is heeded."""
+class _Epoll(_Poll):
+    """A simulated `select.epoll` object.  It is always level-triggered, and supports EPOLLONESHOT."""
 
     def __init__(self, machine: Machine, sizehint: int = -1, flags: int = 0) -> None:
         super().__init__(machine)
         self.closed = False
 
     def register(self, fd: Any, eventmask: int = select.POLLIN | select.POLLPRI | select.POLLOUT) -> None:
-        """Ask for a descriptor from now on.
+        """Start polling `fd`.
 
         Raises:
-            OSError: it is registered, or no socket.
+            OSError: The descriptor is already registered or is not a socket.
         """
         number = _number(fd)
         if number not in self._machine.kernel().sockets:
@@ -131,17 +131,17 @@ class _EdgePoll(_Poll):
         self._wanted[number] = eventmask
 
     def unregister(self, fd: Any) -> None:
-        """Ask for it no more.
+        """Stop polling `fd`.
 
         Raises:
-            FileNotFoundError: it is not registered.
+            FileNotFoundError: The descriptor is not registered.
         """
         if self._wanted.pop(_number(fd), None) is None:
             raise OSError(ENOENT, os.strerror(ENOENT))
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
-        """What is ready, by descriptor; waits for so many seconds."""
-        found = _look(self._machine, self._wanted, self._ready, None if timeout is None or timeout < 0 else timeout)
+        """Return the ready (descriptor, events) pairs.  `timeout` is in seconds."""
+        found = _wait_for(self._machine, self._wanted, self._ready, None if timeout is None or timeout < 0 else timeout)
         found = found[:maxevents] if maxevents > 0 else found
         for number, _ in found:
             if self._wanted[number] & select.EPOLLONESHOT:
@@ -150,15 +150,15 @@ class _EdgePoll(_Poll):
 
     def _ready(self) -> list[tuple[int, int]]:
         for number in [number for number in self._wanted if number not in self._machine.kernel().sockets]:
-            del self._wanted[number]  # the kernel forgets what is closed
+            del self._wanted[number]  # the kernel unregisters closed descriptors
         return [(number, events) for number, events in super()._ready() if self._wanted[number]]
 
     def fileno(self) -> int:
-        """It has none."""
+        """Return -1, because a simulated epoll object has no descriptor."""
         return -1
 
     def close(self) -> None:
-        """Ask for nothing any more."""
+        """Stop polling all descriptors."""
         self.closed = True
         self._wanted.clear()
 
@@ -172,7 +172,7 @@ class _EdgePoll(_Poll):
 def _select(
     machine: Machine, rlist: Iterable[Any], wlist: Iterable[Any], xlist: Iterable[Any], timeout: float | None = None, /
 ) -> tuple[list[Any], list[Any], list[Any]]:
-    """As `select.select`."""
+    """Simulate `select.select`."""
     if timeout is not None and timeout < 0:
         raise ValueError("timeout must be non-negative")
     readers, writers = [(item, _number(item)) for item in rlist], [(item, _number(item)) for item in wlist]
@@ -185,7 +185,7 @@ def _select(
         writes = [item for item, number in writers if _events(machine, number) & _WRITE]
         return (reads, writes) if reads or writes else None
 
-    reads, writes = _look(machine, numbers, look, timeout) or ([], [])
+    reads, writes = _wait_for(machine, numbers, look, timeout) or ([], [])
     return reads, writes, []
 
 
@@ -193,7 +193,7 @@ def _refuse_kqueue(_machine: Machine) -> None:
     raise RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select")
 
 
-_SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": _EdgePoll, "kqueue": _refuse_kqueue}
+_SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": _Epoll, "kqueue": _refuse_kqueue}
 FUNCTIONS = {name: function for name, function in _SIMULATED.items() if hasattr(select, name)}
 """The replacements for the functions of `select` that this platform has, by name."""
 
@@ -209,4 +209,4 @@ SELECTORS = tuple(
     )
     if name in vars(kind)
 )
-"""Where `selectors` has bound them to names of its own: (class, name, function)."""
+"""The references to `select` functions that `selectors` keeps, as (class, attribute, function name)."""

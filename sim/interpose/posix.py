@@ -191,7 +191,7 @@ def _chdir(machine: Machine, real: Real, path: Any) -> None:
 
 def _getcwd(machine: Machine, real: Real) -> str:
     if not machine.alive:
-        return "/"  # clean-up code of a dead program, and tracebacks, ask too
+        return "/"  # a killed program's cleanup code and tracebacks call this too
     directory = files_of(machine).directory
     return f"/{directory.path()}" if directory.links else fail(errno.ENOENT)
 
@@ -216,7 +216,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "truncate": _truncate,
     "sync": _sync,
     "chdir": _chdir,
-    "fchdir": lambda machine, real, fd: _chdir(machine, real, fd),  # noqa: PLW0108  # the keyword is another
+    "fchdir": lambda machine, real, fd: _chdir(machine, real, fd),  # noqa: PLW0108  # the parameter has another name
     "getcwd": _getcwd,
     "getcwdb": lambda machine, real: os.fsencode(_getcwd(machine, real)),
     "uname": _uname,

@@ -1,7 +1,7 @@
-"""Randomness, as the standard library gives it to a host: drawn from the host's own entropy, which the run's seed decides.
+"""Redirect the standard library's randomness to the host's generator, which the run's seed determines.
 
-`random.Random(seed)` needs no help.  What does: the functions of `random`, which share one hidden generator among everything in the
-process; generators without a seed; and what the operating system gives, `os.urandom`, from which `secrets` and `uuid4` draw.
+This covers the functions of `random`, which share one global generator, and `random.Random()` without a seed.  It also covers `os.urandom`,
+which `secrets` and `uuid4` use.  `random.Random(seed)` is already deterministic.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ Real: TypeAlias = Callable[..., Any]
 _HIDDEN: random.Random = random._inst
 
 FUNCTIONS = tuple(name for name in random.__all__ if getattr(getattr(random, name), "__self__", None) is _HIDDEN)
-"""The functions of `random` that draw from, or change, the hidden generator."""
+"""The functions of `random` that use the global generator."""
 
 
 def _urandom(machine: Machine, real: Real, size: Any) -> Any:
-    return machine.entropy.randbytes(size) if isinstance(size, int) and size >= 0 else real(size)  # which says what is wrong
+    return machine.entropy.randbytes(size) if isinstance(size, int) and size >= 0 else real(size)  # `real` raises the error
 
 
 def _random(machine: Machine, _real: Real) -> float:
@@ -42,7 +42,7 @@ def _getrandbits(machine: Machine, real: Real, bits: Any) -> Any:
 
 
 def _getpid(machine: Machine, _real: Real) -> int:
-    """One of its own for every incarnation."""
+    """Return a process id that depends on the host and the incarnation."""
     return 1000 + 100 * machine.index + machine.incarnation
 
 
@@ -51,7 +51,7 @@ def _getrandom(machine: Machine, real: Real, size: Any, flags: int = 0) -> Any:
 
 
 def _uuid_bytes(machine: Machine, _real: Real) -> tuple[bytes, int]:
-    """What `uuid.uuid1` asks the C library for, whoever holds it."""
+    """Replace the C function behind `uuid.uuid1`, for callers that hold a reference to the real `uuid1`."""
     return uuid1(machine).bytes, 0
 
 
@@ -64,14 +64,14 @@ NATIVES = (
     Native(random.getrandbits, _getrandbits),
 )
 
-# What else the hidden generator can do draws by these two, whoever holds it.
+# The global generator's other methods draw through these two, so references to them are covered too.
 vars(_HIDDEN).update(random=random.random, getrandbits=random.getrandbits)
 
 
 def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
     @wraps(real)
     def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
-        """A generator that is to be seeded by the operating system is seeded by the host; the hidden one is not touched."""
+        """Seed from the host's generator instead of the operating system.  Hosts cannot reseed the global generator."""
         machine = running.machine()
         if machine is None:
             real(generator, a, version)
@@ -81,16 +81,16 @@ def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
     return seed
 
 
-random.Random.seed = _seeded_by_host(random.Random.seed)  # type: ignore[method-assign]  # for good: it asks who calls
+random.Random.seed = _seeded_by_host(random.Random.seed)  # type: ignore[method-assign]  # permanent; it checks its caller
 
 
 def getnode(machine: Machine) -> int:
-    """A hardware address: locally administered, the machine's number."""
+    """Return a locally administered MAC address that contains the machine's number."""
     return 0x02_00_00_00_00_00 | (machine.index + 1)
 
 
 def uuid1(machine: Machine, node: int | None = None, clock_seq: int | None = None) -> uuid.UUID:
-    """As `uuid.uuid1`, of the host's clock and hardware address; no two of one machine are alike."""
+    """Simulate `uuid.uuid1` with the host's clock and MAC address.  The results of one machine are unique."""
     ticks = max(round(machine.clock.wall() * 10_000_000) + 0x01B21DD213814000, machine.last_uuid + 1)
     machine.last_uuid = ticks
     sequence = machine.entropy.getrandbits(14) if clock_seq is None else clock_seq

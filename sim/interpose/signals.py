@@ -1,12 +1,12 @@
-"""Signal handlers of the process that simulates: CPython calls them in the midst of whatever its main thread does, a host's code too.
+"""Keep the real process's signal handlers outside the simulation.
 
-What they do is nobody's program: Ctrl-C has something to say on the real terminal, and may end the real process.  So while a world is
-driven from the main thread each handler is called as if from outside.
+CPython can call a handler in the middle of a host's code.  The handler must still get the real terminal and process, for example on Ctrl-C.
+While the main thread drives a world, each handler is therefore wrapped to run outside every host.
 """
 
 from __future__ import annotations
 
-import _signal  # type: ignore[import-not-found]  # `signal` makes enumerations of everything, which takes ten times as long
+import _signal  # type: ignore[import-not-found]  # `signal` converts to enums, which is ten times slower
 import signal
 from collections.abc import Callable
 from functools import wraps
@@ -33,7 +33,7 @@ def _from_outside(handler: Handler) -> Handler:
 
 
 class Handlers:
-    """While entered, handlers are called as if no host's code were running."""
+    """A context manager that makes signal handlers run outside every host."""
 
     __slots__ = ("_changed",)
 
@@ -50,5 +50,5 @@ class Handlers:
 
     def __exit__(self, *_: object) -> None:
         for number, handler, ours in self._changed:
-            if _signal.getsignal(number) is ours:  # else one of them has set another, which stays
+            if _signal.getsignal(number) is ours:  # keep a handler that was installed meanwhile
                 _signal.signal(number, handler)

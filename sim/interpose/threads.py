@@ -1,12 +1,10 @@
-"""Threads of a host: what it gives to `trio.to_thread.run_sync` runs in a real one, and never at the same time as anything else.
+"""Host threads for `trio.to_thread.run_sync`.  They are real threads, but only one thread runs at a time.
 
-The thread that drives the world hands over, and waits until the call has ended or waits for something: `time.sleep`, a lock, or an answer
-of the event loop.  What it waits for is waited for by a task of the host's own event loop, which then lets the thread go on.  So others
-of the host go on meanwhile, virtual time decides when a call wakes, a paused host's threads are paused, and those of a killed one never
-go on.  A call that waits for nothing takes no virtual time.
+The driving thread hands control to a host thread and waits until the call returns or blocks, in `time.sleep`, on a lock or on the event
+loop.  A task in the host's event loop then waits on the call's behalf and resumes the thread.  Threads therefore wake in virtual time,
+pause with their host, and never resume after a kill.  A call that does not block takes no virtual time.
 
-Threads are used again.  Those that still wait when their world is over are ended: what they wait for raises, so that their frames are
-freed.
+Threads are reused.  When a world ends, an exception is raised in each blocked call to free its frames.
 """
 
 from __future__ import annotations
@@ -35,22 +33,22 @@ __all__ = ["HostThread", "block", "current", "frames_awaited_by", "start"]
 
 Wait = Callable[[], Awaitable[object]]
 
-_PATIENCE = 1.0
-"""Seconds of real time between two looks whether a thread is still there, and for which one that is interrupted may go on."""
-_ENOUGH = 50
-"""How often a call that is to end may go on waiting; then its thread is left where it is."""
+_POLL_SECONDS = 1.0
+"""The real seconds between checks that a thread is alive.  It is also the time that an interrupted thread gets to stop."""
+_MAX_UNWINDS = 50
+"""How often a call may block again during teardown before its thread is abandoned."""
 
 _idle: list[HostThread] = []
-os.register_at_fork(after_in_child=_idle.clear)  # a forked process has none of them
+os.register_at_fork(after_in_child=_idle.clear)  # threads do not survive a fork
 _here = threading.local()
 
 
 class _EndedError(BaseException):
-    """Raised where a call waits whose world is over."""
+    """Raised in a blocked call when its world ends."""
 
 
 class HostThread:
-    """A thread that does one call after another, each time until it is told to go on."""
+    """A reusable thread that runs one call at a time, and only while the driving thread waits for it."""
 
     def __init__(self) -> None:
         self._call: Callable[[], object] | None = None
@@ -58,7 +56,7 @@ class HostThread:
         self._wait: Wait | None = None
         self._ending = 0
         self._lost = False
-        # A real thread, and real locks.  It keeps what `sys.stderr` is now, which would be that of a host, and its world with it.
+        # Create a real thread and real locks.  A Thread keeps a reference to `sys.stderr`, and a host's stream would keep its world alive.
         with running.outside(), contextlib.redirect_stderr(getattr(sys.stderr, "real", sys.stderr)):
             self._go = threading.Lock()
             self._back = threading.Lock()
@@ -72,46 +70,46 @@ class HostThread:
         _here.thread = self
         self._probe = Probe()
         self._back.release()
-        with contextlib.suppress(NeverYieldsError):  # of a call that has just ended; nobody uses this thread again
+        with contextlib.suppress(NeverYieldsError):  # a late watchdog error; the thread is not reused
             while True:
                 self._go.acquire()
                 assert self._call is not None
                 call, self._call = self._call, None
                 result = outcome.capture(call)
-                del call  # while nobody else runs: what is freed may have a finalizer
+                del call  # before handing back control, because this may run finalizers
                 self._result = result
                 del result
                 self._back.release()
 
-    # -- for who drives the world -----------------------------------------------------------------
+    # -- called by the driving thread -------------------------------------------------------------
 
     def begin(self, call: Callable[[], object], name: str | None) -> Wait | None:
-        """Do a call until it waits or has ended; see `go_on`."""
+        """Start `call` and run it until it blocks or returns.  See `go_on`."""
         self._call, self._result = call, None
         self._thread.name = name or "host thread"
         return self.go_on()
 
     def go_on(self) -> Wait | None:
-        """Let the call go on.  Returns what it waits for, or None if it has ended: then `result` takes what came of it."""
+        """Resume the call.  Return an async function to await if it blocks, or None if it has finished and `result` is ready."""
         ident = self._thread.ident or 0
         self._wait = None
         with running.in_thread(ident, self._probe), watchdog.following(ident):
             self._go.release()
             try:
                 alarms = 0
-                while not self._back.acquire(timeout=_PATIENCE):
+                while not self._back.acquire(timeout=_POLL_SECONDS):
                     alarms += watchdog.alarmed
                     if alarms > 1 or not self._thread.is_alive():
-                        self._lost = True  # in a call into C that does not return, or broken off when its call had just ended
+                        self._lost = True  # stuck in C code, or killed just after its call returned
                         self._result = outcome.Error(NeverYieldsError())
                         break
-            except BaseException:  # Ctrl-C, for one
-                break_off_in(ident, partial(self._back.acquire, timeout=_PATIENCE / 50), times=50)
+            except BaseException:  # such as Ctrl-C
+                break_off_in(ident, partial(self._back.acquire, timeout=_POLL_SECONDS / 50), times=50)
                 raise
         return self._wait
 
     def result(self) -> outcome.Outcome[object]:
-        """What came of the call; others may use the thread from now on."""
+        """Return the call's outcome and release the thread for reuse."""
         result, self._result = self._result, None
         assert result is not None
         if not self._lost and not (isinstance(result, outcome.Error) and isinstance(result.error, NeverYieldsError)):
@@ -124,18 +122,18 @@ class HostThread:
         return [frame for frame, _line in traceback.walk_stack(top)][::-1] if top is not None else []
 
     def end(self) -> None:
-        """The world of a call that waits is over."""
+        """Unwind a blocked call because its world has ended."""
         self._ending = 1
         while self.go_on() is not None:
-            if self._ending > _ENOUGH:
-                return  # it catches everything, and is never told again
+            if self._ending > _MAX_UNWINDS:
+                return  # it swallows every exception, so abandon it
         self._ending = 0
         self.result()
 
-    # -- for the call -----------------------------------------------------------------------------
+    # -- called by the host thread ----------------------------------------------------------------
 
     def wait(self, wait: Wait) -> None:
-        """Let others go on until this has been awaited."""
+        """Block this thread until the event loop has awaited `wait()`."""
         self._wait = wait
         self._back.release()
         self._go.acquire()
@@ -145,12 +143,13 @@ class HostThread:
 
 
 def current() -> HostThread | None:
-    """The thread of a host that this is, if it is one."""
+    """Return the calling host thread, or None if the caller is not one."""
     return getattr(_here, "thread", None)
 
 
 def block(machine: Machine, seconds: float) -> None:
-    """A program blocks for so long: in a thread others of its host go on, elsewhere the host stands still."""
+    """Block for `seconds` of the host's time.  This blocks only the calling host thread, or the whole host if called from the event loop.
+    """
     thread = current()
     if thread is None:
         machine.clock.block(seconds)
@@ -161,7 +160,7 @@ def block(machine: Machine, seconds: float) -> None:
 def start(
     machine: Machine, call: Callable[[], object], deliver: Callable[[outcome.Outcome[Any]], object], name: str | None = None
 ) -> None:
-    """Do a call in a thread of a host, from within its event loop, and tell whoever waits for it."""
+    """Run `call` in a host thread and pass its outcome to `deliver`.  Call this from the host's event loop."""
     thread = _idle.pop() if _idle else HostThread()
     wait = thread.begin(call, name)
     if wait is None:
@@ -183,7 +182,7 @@ async def _follow(
     deliver: Callable[[outcome.Outcome[Any]], object],
     waiting: dict[HostThread, None],
 ) -> None:
-    """Wait for what a call waits for, until it has ended."""
+    """Await each wait of a blocked call and resume the call, until it finishes."""
     while wait is not None:
         await wait()
         wait = thread.go_on()

@@ -1,9 +1,8 @@
-"""Clocks, as the standard library gives them to a host: virtual time, on the host's own clock, in UTC.
+"""Redirect `time` and `datetime` to the host's virtual clocks, in UTC.
 
-`datetime.now` and `datetime.utcnow` read the system's clock in C.  (`date.today` and `datetime.today` ask `time.time`, which is replaced
-already.)  A class makes a new function object whenever one of its methods is looked up, so they are replaced in the class while a world
-is driven; and what was looked up before, such as the `default_factory` of a dataclass, is found and changed for good: whoever is no host
-goes on to get the real time.
+`datetime.now` and `datetime.utcnow` read the system clock in C.  Each lookup of such a method creates a new function object, so they are
+replaced in the class while a world is driven.  Function objects that were looked up earlier, such as a dataclass's `default_factory`, are
+patched permanently.  Callers outside hosts still get the real time.  `date.today` and `datetime.today` call `time.time` and need no patch.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ Real: TypeAlias = Callable[..., Any]
 
 _NANO = 1_000_000_000
 _WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))
-"""Clocks that tell the date.  Linux's are CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which knows no leap seconds here."""
+"""The ids of wall clocks.  Linux adds CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which has no leap seconds here."""
 _PROCESSOR = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
 
 
@@ -61,9 +60,9 @@ def _processor_ns(machine: Machine, _real: Real) -> int:
 
 
 def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
-    """A host that blocks does nothing else meanwhile: it stands still until then.  In a thread only that does."""
+    """Simulate `time.sleep`.  See `threads.block`."""
     if not isinstance(seconds, int | float) or not seconds >= 0:
-        real(seconds)  # which says what is wrong
+        real(seconds)  # raises the error
     threads.block(machine, float(seconds))
 
 
@@ -76,7 +75,7 @@ def _clock_gettime_ns(machine: Machine, real: Real, clock: int) -> int:
 
 
 def _time_tuple(machine: Machine, real: Real, seconds: float | None = None) -> Any:
-    """`gmtime` and `localtime`: the host's clock unless another time is given; the time zone is UTC."""
+    """Simulate `gmtime`, `localtime` or `ctime`, with the host's clock as the default time."""
     return real(machine.clock.wall() if seconds is None else seconds)
 
 
@@ -108,34 +107,34 @@ _SIMULATED: dict[str, Callable[..., datetime]] = {"now": _now, "utcnow": _utcnow
 
 
 class Dates:
-    """The methods of the class; see `Native`."""
+    """A patch for `datetime.now` and `datetime.utcnow`, with the same interface as `Native`."""
 
     def __init__(self, caller: Callable[[], Any] = running.machine) -> None:
         def now(cls: type[datetime], tz: tzinfo | None = None) -> Any:
-            """As `datetime.now`."""
+            """Simulate `datetime.now`."""
             machine = caller()
             return _real["now"].__get__(None, cls)(tz) if machine is None else _now(machine, cls, tz)
 
         def utcnow(cls: type[datetime]) -> Any:
-            """As `datetime.utcnow`."""
+            """Simulate `datetime.utcnow`."""
             machine = caller()
             return _real["utcnow"].__get__(None, cls)() if machine is None else _utcnow(machine, cls)
 
         self._ours = {"now": classmethod(now), "utcnow": classmethod(utcnow)}
 
     def replace(self) -> None:
-        """From now on hosts get what is simulated."""
+        """Apply the patch."""
         _methods.update(self._ours)
         _modified(datetime)
 
     def restore(self) -> None:
-        """Everybody gets the real ones again."""
+        """Remove the patch."""
         _methods.update(_real)
         _modified(datetime)
 
 
 def rebind(caller: Callable[[], Any] = running.machine) -> None:
-    """Change the function objects that somebody has kept."""
+    """Patch all existing references to `datetime.now` and `datetime.utcnow`."""
     for thing in gc.get_objects():
         if type(thing) is BuiltinFunctionType and thing.__name__ in _SIMULATED:
             kind = thing.__self__
@@ -152,11 +151,11 @@ def _of_class(kind: type[datetime], simulated: Callable[..., datetime], machine:
 
 
 _kept: list[Native] = []
-"""They hold what the function objects now point to."""
+"""Keeps the patches alive, because the function objects point into them."""
 
 
 def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Dates, ...]:
-    """Whatever tells the date, for the machine that `caller` gives, which has a `clock`."""
+    """Return patches for all wall-clock functions.  `caller` returns an object with a `clock`, or None for the real time."""
     return (
         Native(time.time, _wall, caller),
         Native(time.time_ns, _wall_ns, caller),
@@ -181,10 +180,10 @@ NATIVES = (
 
 
 class Zone:
-    """The time zone of the process is UTC while a world is driven: C code of `datetime` and `time.mktime` ask the C library for it."""
+    """A context manager that sets the process's time zone to UTC.  `datetime` and `time.mktime` read the zone from the C library."""
 
     def __enter__(self) -> None:
-        """Change it, unless it is that already."""
+        """Switch to UTC if necessary."""
         self._saved: tuple[str | None] | None = None
         if time.daylight or time.timezone or time.tzname[0] != "UTC":
             self._saved = (os.environ.get("TZ"),)
@@ -192,7 +191,7 @@ class Zone:
             time.tzset()
 
     def __exit__(self, *_: object) -> None:
-        """Change it back."""
+        """Restore the previous time zone."""
         if self._saved is not None:
             (zone,) = self._saved
             if zone is None:

@@ -1,4 +1,4 @@
-"""What a simulated host does not have, and is told so by name: threads of its own, other processes."""
+"""Reject features that a simulated host lacks, such as its own threads and child processes, with a clear error."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 __all__ = ["IGNORED", "REFUSED", "exit_now"]
 
 
-def _refuses(what: str) -> Callable[..., NoReturn]:
+def _make_refusal(what: str) -> Callable[..., NoReturn]:
     def refuse(machine: Machine, *_: Any, **__: Any) -> NoReturn:
         raise RuntimeError(f"{machine.name} is a simulated host: it has no {what}")
 
@@ -38,23 +38,23 @@ _PAIRS = (
 
 
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:
-    """The process ends at once, without any clean-up; this is told of as a crash, whatever the status."""
+    """Simulate `os._exit`: end the host's process without cleanup.  This counts as a crash, whatever the status."""
     host_signals.die(machine, f"the program called os._exit({status})", status)
 
 
 def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
-    names = [(threading, name, _refuses(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
-    names += [(subprocess, "_fork_exec", _refuses(_PROCESSES))]
-    names += [(os, name, _refuses(_PROCESSES)) for name in ("fork", "forkpty", "system", "posix_spawn", "posix_spawnp", "killpg")]
-    names += [(os, name, _refuses(_PROCESSES)) for name in ("execv", "execve")]
-    names += [(signal, name, _refuses("signals to wait for")) for name in ("pause", "sigwait", "sigwaitinfo", "sigtimedwait")]
-    names += [(os, name, _refuses("named pipes and devices")) for name in ("mkfifo", "mknod")]
-    names += [(socket, "socketpair", _refuses(_PAIRS))]
+    names = [(threading, name, _make_refusal(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
+    names += [(subprocess, "_fork_exec", _make_refusal(_PROCESSES))]
+    names += [(os, name, _make_refusal(_PROCESSES)) for name in ("fork", "forkpty", "system", "posix_spawn", "posix_spawnp", "killpg")]
+    names += [(os, name, _make_refusal(_PROCESSES)) for name in ("execv", "execve")]
+    names += [(signal, name, _make_refusal("signals to wait for")) for name in ("pause", "sigwait", "sigwaitinfo", "sigtimedwait")]
+    names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
+    names += [(socket, "socketpair", _make_refusal(_PAIRS))]
     return [(module, name, refusal) for module, name, refusal in names if hasattr(module, name)]
 
 
 REFUSED = tuple(_modules())
-"""Where a program is told what it cannot do, by (module, name, function)."""
+"""The functions that raise an error in a host, as (module, name, replacement)."""
 
 
 def _no_exit(_machine: Machine, function: Any = None, *_: Any, **__: Any) -> Any:
@@ -67,4 +67,4 @@ IGNORED = (
     (trio.from_thread, "run", from_thread_run),
     (trio.from_thread, "run_sync", from_thread_run_sync),
 )
-"""What a host may ask for, and is never called back for; and the way back from its threads."""
+"""Further replacements: `atexit` callbacks are ignored, and `trio.from_thread` uses the host's event loop."""

@@ -1,8 +1,7 @@
-"""What the operating system of a simulated host does for its programs: sockets, and their TCP and UDP.
+"""The network stack of a simulated host: sockets, TCP and UDP.
 
-A kernel outlives its process and not its power.  When a process is killed its kernel closes the connections as the process would have;
-when power is lost nobody says anything any more, and peers find out by their time-outs, or when the machine calls them again.  Nothing of
-this exists until a program opens a socket.
+The kernel survives a kill, and closes the dead process's connections.  After a power loss it sends nothing.  Peers notice only through a
+timeout, or when the rebooted machine resets the connection.  A host's stack is created when its program first opens a socket.
 """
 
 from ..platform import require_posix

@@ -1,7 +1,7 @@
-"""Addresses of hosts: every machine has an IPv4 address and an IPv6 one, and its own name resolves to both.
+"""The IP addresses of hosts.  Each machine has an IPv4 and an IPv6 address, and its name resolves to both.
 
-The n-th machine of a world (in order of declaration, from 1) is `10.0.x.y` and `fd00::n`.  Inside, an address is a string in its
-shortest form, and an IPv4 address that is written as IPv6 (`::ffff:10.0.0.1`) is the IPv4 address.
+The n-th machine in order of declaration, counting from 1, is `10.0.x.y` and `fd00::n`.  Addresses are stored as strings in their shortest
+form.  An IPv4-mapped address such as `::ffff:10.0.0.1` is stored as IPv4.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ __all__ = ["ANYWHERE", "Endpoint", "addresses_of", "canonical", "is_loopback", "
 Endpoint = tuple[str, int]
 """An address in its shortest form, and a port."""
 
-ANYWHERE = ("0.0.0.0", "::")  # noqa: S104  # what the addresses are, not something that is bound
+ANYWHERE = ("0.0.0.0", "::")  # noqa: S104  # constants only; nothing is bound
 LOOPBACK = ("127.0.0.1", "::1")
 
 _V4, _V6 = int(IPv4Address("10.0.0.0")), int(IPv6Address("fd00::"))
@@ -28,16 +28,16 @@ _V4, _V6 = int(IPv4Address("10.0.0.0")), int(IPv6Address("fd00::"))
 
 @lru_cache(4096)
 def addresses_of(index: int) -> tuple[str, str]:
-    """The IPv4 and IPv6 addresses of the machine at a place (from 0) in the order of declaration."""
+    """Return the IPv4 and IPv6 addresses of the machine with this zero-based index."""
     return str(IPv4Address(_V4 + index + 1)), str(IPv6Address(_V6 + index + 1))
 
 
 @lru_cache(4096)
 def canonical(address: str) -> str:
-    """An address in its shortest form.
+    """Return an address in its shortest form.
 
     Raises:
-        OSError: it is no numeric address.
+        OSError: It is not a numeric address.
     """
     try:
         parsed = ip_address(address.partition("%")[0])
@@ -49,7 +49,7 @@ def canonical(address: str) -> str:
 
 @lru_cache(4096)
 def is_loopback(address: str) -> bool:
-    """True for addresses by which a machine reaches itself."""
+    """Return True for a loopback address."""
     return ip_address(address).is_loopback
 
 
@@ -60,7 +60,7 @@ def _index(address: str) -> int:
 
 
 def machine_at(world: World, asking: Machine, address: str) -> Machine | None:
-    """The machine that has an address, as seen by another; None if nobody has."""
+    """Return the machine that `asking` reaches at `address`, or None."""
     if is_loopback(address) or address in ANYWHERE:
         return asking
     index = _index(address)
@@ -69,13 +69,13 @@ def machine_at(world: World, asking: Machine, address: str) -> Machine | None:
 
 
 def source_for(machine: Machine, target: str) -> str:
-    """The address that a machine sends from when it sends to a target."""
+    """Return the source address with which `machine` sends to `target`."""
     v6 = ":" in target
     return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.index)[v6]
 
 
 def shown(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, int, int]:
-    """An endpoint as `getsockname` and `getpeername` of a socket of that family tell it."""
+    """Format an endpoint as `getsockname` and `getpeername` return it for `family`."""
     address, port = endpoint
     if family == socket.AF_INET:
         return address, port
@@ -83,7 +83,7 @@ def shown(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, 
 
 
 def resolve(world: World, name: str) -> tuple[str, ...]:
-    """The addresses of a host, IPv4 first; empty if there is no host of that name."""
+    """Return the addresses of the host called `name`, IPv4 first, or an empty tuple."""
     name = name.rstrip(".").lower()
     if name == "localhost":
         return LOOPBACK
@@ -92,12 +92,12 @@ def resolve(world: World, name: str) -> tuple[str, ...]:
 
 
 def parse(world: World, family: int, address: object) -> Endpoint:
-    """An endpoint as programs give it to `bind` and `connect`: (host, port), and for IPv6 perhaps more.
+    """Convert the address argument of `bind` or `connect` to an endpoint.
 
     Raises:
-        TypeError: it is none.
-        OverflowError: there is no such port.
-        socket.gaierror: no host of this world has such a name.
+        TypeError: It is not a (host, port) tuple.
+        OverflowError: The port is out of range.
+        socket.gaierror: No host has that name.
     """
     if not isinstance(address, tuple) or len(address) < 2 or not isinstance(address[0], str) or not isinstance(address[1], int):
         raise TypeError(f"{socket.AddressFamily(family).name} address must be a tuple (host, port), not {address!r}")

@@ -1,4 +1,4 @@
-"""The options of a socket: remembered as they are set, and what of them a program can notice the effect of."""
+"""Socket options.  All are stored, and those with an observable effect are applied."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 __all__ = ["POLLRDHUP", "Options"]
 
 _KEEP_IDLE, _KEEP_EVERY, _KEEP_MOST = 7200, 75, 9
-"""Linux's defaults: seconds until a silent peer is asked, seconds between questions, and how many may stay unanswered."""
+"""Linux's keepalive defaults: idle seconds before the first probe, seconds between probes, and the number of probes."""
 
 # Only Linux has these names.  Elsewhere they get values that no program can pass.
 POLLRDHUP: int = getattr(select, "POLLRDHUP", 0)
@@ -29,7 +29,7 @@ _LINGER = (socket.SOL_SOCKET, socket.SO_LINGER)
 class Options:
     """The options of one socket."""
 
-    def __init__(self, family: int, type: int, proto: int) -> None:  # noqa: A002  # as the standard library calls it
+    def __init__(self, family: int, type: int, proto: int) -> None:  # noqa: A002  # the standard library's name
         default = socket.IPPROTO_TCP if type == socket.SOCK_STREAM else socket.IPPROTO_UDP
         level = socket.SOL_SOCKET
         self._linger = 0
@@ -42,27 +42,27 @@ class Options:
         }
 
     def get(self, level: int, option: int) -> int:
-        """The value of an option; 0 if it was never set."""
+        """Return the value of an option, or 0 if it was never set."""
         return self._values.get((level, option), 0)
 
     def packed(self, level: int, option: int, size: int) -> bytes:
-        """The value as the bytes that the C interface gives."""
+        """Return the value of an option as C bytes."""
         value = struct.pack("i", self.get(level, option))
         return (value + struct.pack("i", self._linger) if (level, option) == _LINGER else value)[:size]
 
     def set(self, level: int, option: int, value: int | bytes | bytearray | memoryview | None) -> None:
-        """Set one; of bytes the first four count, and of SO_LINGER the next four as well."""
+        """Set an option.  A bytes value is read as one C int, or as two for SO_LINGER."""
         if (level, option) == _LINGER and isinstance(value, bytes | bytearray | memoryview):
             self._linger = int.from_bytes(value[4:8], "little")
         self._values[level, option] = value if isinstance(value, int) else int.from_bytes((value or b"")[:4], "little")
 
     def update(self, others: Options) -> None:
-        """Take over the options of the socket that accepted this one."""
+        """Inherit the options of the listening socket."""
         self._values.update(others._values)
         self._linger = others._linger
 
     def apply(self, connection: Connection) -> None:
-        """Tell a connection what it needs to know: keep-alive, and how long to try."""
+        """Apply the keepalive and user timeout options to a connection."""
         tcp = socket.IPPROTO_TCP
         connection.idle = None
         if self.get(socket.SOL_SOCKET, socket.SO_KEEPALIVE):
@@ -75,7 +75,7 @@ class Options:
 
     @property
     def resets(self) -> bool:
-        """True if closing the socket resets its connection: SO_LINGER, for no time."""
+        """True if closing the socket resets its connection, because SO_LINGER is on with a time of 0."""
         return bool(self.get(*_LINGER)) and not self._linger
 
     @property
@@ -90,5 +90,5 @@ class Options:
 
     @property
     def v6_only(self) -> bool:
-        """True if an IPv6 socket does not take IPv4 as well."""
+        """True if an IPv6 socket does not accept IPv4."""
         return bool(self.get(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY))

@@ -1,4 +1,4 @@
-"""Who may bind to which port, and what comes to whom."""
+"""Rules for binding sockets to ports and for matching wildcard addresses."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ __all__ = ["conflict", "covers"]
 
 
 def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> bool:
-    """True if another socket has what one wants to bind to."""
+    """Return True if `other` prevents `wanting` from binding to this address and port."""
     if other is wanting or other.bound is None or other.type != wanting.type or other.bound[1] != port:
         return False
     if wanting.options.reuse_port and other.options.reuse_port:
@@ -26,7 +26,7 @@ def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> b
 
 
 def covers(address: str, options: Options, what: str) -> bool:
-    """True if a socket that is bound to an address also gets what comes for another."""
+    """Return True if `address` is a wildcard that also receives traffic for the address `what`."""
     if address not in ANYWHERE:
         return False
     return (":" in address) == (":" in what) or (address == "::" and not options.v6_only)

@@ -1,4 +1,4 @@
-"""Segments: what kernels send each other, over the same links as messages and with all that can happen there."""
+"""TCP segments and UDP datagrams.  They travel over the same links as messages and suffer the same faults."""
 
 from __future__ import annotations
 
@@ -23,19 +23,20 @@ _SHOWN = 48
 
 
 @lru_cache(4096)
-def _way(source: Endpoint, target: Endpoint) -> str:
-    """Two endpoints, as the digest has them."""
+def _format_route(source: Endpoint, target: Endpoint) -> str:
+    """Format two endpoints for the digest."""
     return f"{source[0]} {source[1]} {target[0]} {target[1]}"
 
 
 class Segment(msgspec.Struct):
-    """One segment of a connection, or one datagram.
+    """One TCP segment or UDP datagram.
 
-    `sequence` counts bytes from the beginning of its direction; the FIN has one of its own.  `secret` says that the data is encrypted:
-    what OpenSSL draws no schedule decides, so neither the data nor its exact length may enter the record.
-
-    `origin` is the connection that sent it, and `about` the one at the other end that it answers.  Real segments say so by their numbers,
-    which begin elsewhere in each connection: that is how a kernel knows segments of an earlier one between the same ports.
+    Attributes:
+        sequence: The byte offset in this direction of the stream.  A FIN occupies one number.
+        secret: Whether the data is encrypted.  OpenSSL's randomness is not simulated, so the digest omits the data and its exact length.
+        origin: The connection that sent the segment.
+        about: The peer's connection that the segment answers.  With `origin` it replaces the initial sequence numbers by which real TCP
+            recognizes segments of an earlier connection.
     """
 
     kind: str
@@ -51,20 +52,20 @@ class Segment(msgspec.Struct):
     about: Connection | None = None
 
     def recorded(self) -> bytes:
-        """What enters the digest."""
-        way = _way(self.source, self.target)
+        """Return the bytes that enter the digest."""
+        way = _format_route(self.source, self.target)
         if self.secret:
             return f"{self.kind} {way} encrypted".encode()
         return f"{self.kind} {way} {self.sequence} ".encode() + self.data
 
     @property
     def size(self) -> int:
-        """How many bytes go over the link."""
+        """The size on the link, in bytes."""
         size = len(self.data) + 40
         return -(-size // _BLOCK) * _BLOCK if self.secret else size
 
     def __repr__(self) -> str:
-        """What people read in a trace."""
+        """Return the segment's text in a trace."""
         what = f"{self.kind} {self.source[1]} > {self.target[1]}"
         if self.secret:
             return f"{what}, encrypted"
