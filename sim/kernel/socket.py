@@ -1,7 +1,7 @@
-"""A socket of a simulated host, with the interface of `socket.socket`.
+"""A simulated socket with the interface of `socket.socket`.
 
-It never blocks: what would wait raises BlockingIOError, and trio waits (see `sim/runtime/trio_sockets.py`).  Code that wants to block in a
-socket call would stop the whole simulation, so that is an error which says so; in a thread of the host it can wait, and others go on.
+A non-blocking call that cannot proceed raises BlockingIOError, and trio does the waiting (see `sim/runtime/trio_sockets.py`).  A blocking
+call can wait in a host thread.  In the event loop it raises RuntimeError, because it would stop the whole simulation.
 """
 
 from __future__ import annotations
@@ -73,17 +73,17 @@ class SimSocket:
         self.peer: Endpoint | None = None
         self.options = Options(self.family, self.type, proto)
         self._timeout = stdlib.getdefaulttimeout()
-        self._chosen = True
-        """Whether the program has chosen the port."""
+        self._explicitly_bound = True
+        """Whether the program bound the socket explicitly."""
         self._listener: Listener | None = None
         self._connection = connection
         self.waiting = Waiting(machine)
         self._datagrams: deque[tuple[Endpoint, bytes]] = deque()
         self._error = 0
-        self._called_twice = EISCONN
-        """The error of a further `connect`; 0 if that will say how the one before has ended."""
+        self._connect_errno = EISCONN
+        """The errno of another `connect` call, or 0 if that call should report the result of the pending attempt."""
         self.awaited = False
-        """Whether trio waits for it, and not the program itself by looking again and again."""
+        """Whether trio waits for this socket, as opposed to the program polling it."""
         self._descriptor = self._stack.register(self)
         if connection is not None:
             self.bound, self.peer = connection.local, connection.remote
@@ -97,51 +97,51 @@ class SimSocket:
         owned.__dict__ = vars(self)
         return owned
 
-    # -- who and where ----------------------------------------------------------------------------
+    # -- addresses and options --------------------------------------------------------------------
 
     def fileno(self) -> int:
-        """A number that no real descriptor has; -1 once closed."""
+        """Return the simulated descriptor, or -1 after `close`."""
         return self._descriptor
 
     def getsockname(self) -> tuple[Any, ...]:
-        """The address and port that the socket is bound to."""
-        self._alive()
+        """Return the local address and port."""
+        self._check_open()
         address, port = self.bound or (ANYWHERE[self.family == stdlib.AF_INET6], 0)
         return shown((address, port), self.family)
 
     def getpeername(self) -> tuple[Any, ...]:
-        """The address and port of whom the socket is connected to."""
-        self._alive()
+        """Return the peer's address and port."""
+        self._check_open()
         if self.peer is None or (self._connection is not None and (self._connection.over or not self._connection.opened)):
             self._raise(ENOTCONN)
         return shown(self.peer, self.family)
 
     def get_inheritable(self) -> bool:
-        """A simulated program has no children."""
+        """Return False, because a host has no child processes."""
         return False
 
     def set_inheritable(self, inheritable: bool) -> None:
-        """See `get_inheritable`."""
+        """Do nothing, because a host has no child processes."""
 
     def setblocking(self, flag: bool) -> None:
-        """As `socket.socket.setblocking`; calls that would then block are errors."""
+        """Set the blocking mode.  A blocking call can wait only in a host thread."""
         self._timeout = None if flag else 0.0
 
     def settimeout(self, value: float | None) -> None:
-        """As `socket.socket.settimeout`; calls that would then block are errors."""
+        """Set the timeout in seconds.  A blocking call can wait only in a host thread."""
         self._timeout = value
 
     def gettimeout(self) -> float | None:
-        """The time-out that was set."""
+        """Return the timeout in seconds, or None."""
         return self._timeout
 
     def getblocking(self) -> bool:
-        """True unless the socket was told not to block."""
+        """Return True unless the socket is non-blocking."""
         return self._timeout != 0.0
 
     def getsockopt(self, level: int, option: int, buflen: int = 0) -> int | bytes:
-        """An option that was set, or the kernel's default."""
-        self._alive()
+        """Return the value of an option, or its default."""
+        self._check_open()
         if (level, option) == (stdlib.SOL_SOCKET, stdlib.SO_ERROR):
             value = self._take_error()
         elif (level, option) == (stdlib.SOL_SOCKET, stdlib.SO_ACCEPTCONN):
@@ -153,8 +153,8 @@ class SimSocket:
         return struct.pack("i", value)[:buflen] if buflen else value
 
     def setsockopt(self, level: int, option: int, value: int | Bytes | None, optlen: int = 0) -> None:
-        """Set an option.  Those that change what programs can notice take effect; the others are remembered only."""
-        self._alive()
+        """Set an option.  Options without an observable effect are only stored."""
+        self._check_open()
         self.options.set(level, option, value)
         connection = self._connection
         if connection is not None:
@@ -165,20 +165,20 @@ class SimSocket:
     # -- connections ------------------------------------------------------------------------------
 
     def bind(self, address: tuple[Any, ...]) -> None:
-        """Take a port of this machine."""
-        self._alive()
-        if self.bound is not None and not self._port_is_back:
+        """Bind the socket to a local address and port."""
+        self._check_open()
+        if self.bound is not None and not self._port_released:
             self._raise(EINVAL)
         where, port = self._endpoint(address)
         self._stack.local_address(where)
         self.bound = where, self._stack.claim(self.core, where, port)
-        self._chosen = True
+        self._explicitly_bound = True
         if self.type == stdlib.SOCK_DGRAM:
             self._stack.datagrams.setdefault(self.bound[1], []).append(self.core)
 
     def listen(self, backlog: int = 128) -> None:
         """Accept connections from now on."""
-        self._alive()
+        self._check_open()
         if self.type != stdlib.SOCK_STREAM:
             self._raise(EOPNOTSUPP)
         if self._connection is not None:
@@ -192,8 +192,8 @@ class SimSocket:
         self._listener.backlog = max(backlog, 0)
 
     def accept(self) -> tuple[SimSocket, tuple[Any, ...]]:
-        """The next connection that the kernel has accepted, though the peer may have reset it meanwhile."""
-        self._alive()
+        """Return the next established connection and its address.  The peer may already have reset it."""
+        self._check_open()
         if self._listener is None:
             self._raise(EINVAL if self.type == stdlib.SOCK_STREAM else EOPNOTSUPP)
         if not self._listener.queue:
@@ -205,15 +205,15 @@ class SimSocket:
         return accepted.hand_over(), shown(connection.remote, self.family)
 
     def connect(self, address: tuple[Any, ...]) -> None:
-        """Begin to connect; for datagrams, name whom to talk to."""
-        self._alive()
+        """Connect to `address`.  For a datagram socket, only set the peer."""
+        self._check_open()
         remote = self._endpoint(address)
         if self.type == stdlib.SOCK_DGRAM:
             self.bound = self._stack.source_endpoint(self._bound(), remote[0])
             self.peer = remote
             return
         if self._connection is not None:
-            self._connected_yet(self._connection)
+            self._finish_connect(self._connection)
             return
         if self._listener is not None:
             self._raise(EISCONN)
@@ -221,31 +221,31 @@ class SimSocket:
         self.bound, self.peer = local, remote
         self._connection = self._stack.connect(self.core, local, remote)
         self.options.apply(self._connection)
-        self._called_twice = 0
+        self._connect_errno = 0
         if self.getblocking():
-            self._alive()
+            self._check_open()
             if not self.writable:
                 self._wait(lambda: self.writable)
-            self._connected_yet(self._connection)
+            self._finish_connect(self._connection)
             return
         raise BlockingIOError(EINPROGRESS, os.strerror(EINPROGRESS))
 
-    def _connected_yet(self, connection: Connection) -> None:
-        """Say, once, how an attempt to connect has ended."""
-        if self._called_twice:
-            self._raise(self._called_twice)
+    def _finish_connect(self, connection: Connection) -> None:
+        """Report the result of a connection attempt, once."""
+        if self._connect_errno:
+            self._raise(self._connect_errno)
         if connection.attempting:
             self._raise(EALREADY)
-        self._called_twice = EISCONN
+        self._connect_errno = EISCONN
         if connection.over:
             self._connection = self.peer = None
-            if not self._chosen and self.bound is not None:
+            if not self._explicitly_bound and self.bound is not None:
                 self.bound = ANYWHERE[":" in self.bound[0]], self.bound[1]
             connection.raise_error()
             self._raise(ECONNABORTED)
 
     def connect_ex(self, address: tuple[Any, ...]) -> int:
-        """As `connect`, with the error's number."""
+        """Connect, and return an errno instead of raising."""
         try:
             self.connect(address)
         except OSError as error:
@@ -256,9 +256,9 @@ class SimSocket:
         """End one direction of a connection, or both."""
         connection = self._connected()
         if connection.over:
-            self._called_twice = self._called_twice or EINVAL
+            self._connect_errno = self._connect_errno or EINVAL
             self._raise(ENOTCONN)
-        self._called_twice = EISCONN
+        self._connect_errno = EISCONN
         if how in _SHUT_READ:
             connection.deaf = True
             self.wake(readers=True, writers=False)
@@ -272,12 +272,12 @@ class SimSocket:
             return
         self._stack.sockets.pop(self._descriptor, None)
         if not self.fenced:
-            self._alive()
+            self._check_open()
             self.release()
         self._descriptor = -1
 
     def release(self) -> None:
-        """What the kernel does when a socket is closed, by its program or because that is dead."""
+        """Free the socket's port and close its connection.  The kernel does this on `close` and when the process dies."""
         if self._listener is not None and self.bound is not None:
             self._stack.unlisten(self._listener, self.bound[1])
         if self.type == stdlib.SOCK_DGRAM and self.bound is not None:
@@ -288,11 +288,11 @@ class SimSocket:
             self._connection.close()
 
     def detach(self) -> int:
-        """Not for simulated sockets: their descriptors mean nothing to the operating system."""
+        """Raise OSError, because a simulated socket has no real descriptor."""
         raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system, so it cannot be detached")
 
     def dup(self) -> SimSocket:
-        """Not for simulated sockets."""
+        """Raise OSError, because a simulated socket has no real descriptor."""
         raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system, so it cannot be duplicated")
 
     def makefile(self, mode: str = "r", buffering: int | None = None, **options: Any) -> Any:
@@ -329,15 +329,15 @@ class SimSocket:
     # -- data -------------------------------------------------------------------------------------
 
     def send(self, data: Bytes, flags: int = 0) -> int:
-        """Send as much as there is room for."""
+        """Send as much of `data` as fits, and return the number of bytes."""
         if self.type == stdlib.SOCK_DGRAM:
-            self._alive()
+            self._check_open()
             self._bound()
             if self.peer is None:
                 self._raise(EDESTADDRREQ)
             return self._send_to(bytes(data), self.peer)
         while True:
-            self._alive()
+            self._check_open()
             if self._connection is None:
                 self._raise(EPIPE)
             try:
@@ -346,14 +346,14 @@ class SimSocket:
                 self._wait(lambda: self.writable, flags)
 
     def send_now(self, data: Bytes) -> int | None:
-        """Send on a connection as much as there is room for; None if there is none."""
+        """Send as much of `data` as fits.  Return the number of bytes, or None if the call would block."""
         try:
             return self.send(data)
         except BlockingIOError:
             return None
 
     def sendall(self, data: Bytes, flags: int = 0) -> None:
-        """Send all of it; what there is no room for is an error unless the call can wait."""
+        """Send all of `data`.  If the buffer fills and the call cannot wait, raise an error."""
         view = memoryview(data).cast("B")
         while len(view) and self.type == stdlib.SOCK_STREAM:
             view = view[self.send(view, flags) :]
@@ -378,7 +378,7 @@ class SimSocket:
         return sent
 
     def sendto(self, data: Bytes, *rest: Any) -> int:
-        """Send a datagram to an address; the flags may come between."""
+        """Send a datagram.  `rest` is the address, optionally preceded by flags."""
         if self.type == stdlib.SOCK_STREAM:
             return self.send(data)
         return self._send_to(bytes(data), self._endpoint(rest[-1]))
@@ -393,7 +393,7 @@ class SimSocket:
         return self.send(data) if address is None else self.sendto(data, address)
 
     def _send_to(self, data: bytes, target: Endpoint) -> int:
-        self._alive()
+        self._check_open()
         self._raise_pending()
         if len(data) > LARGEST_DATAGRAM:
             self._raise(EMSGSIZE)
@@ -401,7 +401,7 @@ class SimSocket:
         return len(data)
 
     def recv(self, size: int, flags: int = 0) -> bytes:
-        """At most `size` bytes; none at the end."""
+        """Receive at most `size` bytes.  Return empty bytes at the end of the stream."""
         if self.type == stdlib.SOCK_DGRAM:
             return self.recvfrom(size, flags)[0]
         while (data := self.receive_now(size, flags)) is None:
@@ -422,7 +422,7 @@ class SimSocket:
         return data
 
     def receive_now(self, size: int, flags: int = 0) -> bytes | None:
-        """What has arrived on a connection, at most `size` bytes; none at the end, None if nothing has."""
+        """Return at most `size` received bytes, empty bytes at the end of the stream, or None if the call would block."""
         if self._descriptor == -1 or self._handle is not self._machine.handle or self._connection is None:
             self._connected()
         connection = self._connection
@@ -432,16 +432,16 @@ class SimSocket:
         return connection.receive(size, peek=flags & _PEEK != 0)
 
     def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, tuple[Any, ...] | None]:
-        """The same, with whom it is from."""
+        """Receive like `recv`, and also return the sender's address."""
         if self.type == stdlib.SOCK_STREAM:
             return self.recv(size, flags), None
         data, source = self._next_datagram(flags)
-        # With MSG_TRUNC its length is told, and what did not fit is not.
+        # MSG_TRUNC reports the full length, without the bytes that did not fit.
         return data[:size] + bytes(max(len(data) - size, 0)) if flags & _TRUNC else data[:size], source
 
     def _next_datagram(self, flags: int) -> tuple[bytes, tuple[Any, ...]]:
-        """The whole of a datagram, with whom it is from."""
-        self._alive()
+        """Return the next whole datagram and its sender's address."""
+        self._check_open()
         if not self.readable:
             self._wait(lambda: self.readable, flags)
         self._raise_pending()
@@ -453,16 +453,16 @@ class SimSocket:
         return self.recvfrom_into(buffer, nbytes, flags)[0]
 
     def recvfrom_into(self, buffer: Bytes, nbytes: int = 0, flags: int = 0) -> tuple[int, tuple[Any, ...] | None]:
-        """The same, with whom it is from."""
+        """Receive into a buffer.  Return the number of bytes and the sender's address."""
         view = memoryview(buffer).cast("B")
         size = min(nbytes or len(view), len(view))
         data, source = self.recvfrom(size, flags)
-        if self.type == stdlib.SOCK_DGRAM or not flags & _TRUNC:  # of a stream that says to throw data away
+        if self.type == stdlib.SOCK_DGRAM or not flags & _TRUNC:  # on a stream, MSG_TRUNC discards the data
             view[: min(len(data), size)] = data[:size]
         return len(data), source
 
     def recvmsg(self, size: int, ancbufsize: int = 0, flags: int = 0) -> tuple[bytes, list[object], int, tuple[Any, ...] | None]:
-        """Receive; there are no ancillary data."""
+        """Receive a message.  There is never any ancillary data."""
         if self.type == stdlib.SOCK_STREAM:
             return self.recv(size, flags), [], 0, None
         data, source = self._next_datagram(flags)
@@ -473,28 +473,28 @@ class SimSocket:
     ) -> tuple[int, list[object], int, tuple[Any, ...] | None]:
         """Receive into several buffers, one after the other."""
         views = [memoryview(buffer).cast("B") for buffer in buffers]
-        data, _, told, source = self.recvmsg(sum(map(len, views)), ancbufsize, flags)
+        data, _, result_flags, source = self.recvmsg(sum(map(len, views)), ancbufsize, flags)
         rest = data
         for view in views:
             part, rest = rest[: len(view)], rest[len(view) :]
             view[: len(part)] = part
-        return len(data), [], told, source
+        return len(data), [], result_flags, source
 
-    # -- what the kernel says ---------------------------------------------------------------------
+    # -- called by the kernel ---------------------------------------------------------------------
 
     def takes(self, address: str, source: Endpoint) -> bool:
-        """True if a datagram for an address is for this socket."""
+        """Return True if this socket accepts a datagram from `source` to `address`."""
         assert self.bound is not None
         return (self.peer is None or self.peer == source) and (self.bound[0] == address or covers(self.bound[0], self.options, address))
 
     def datagram(self, source: Endpoint, data: bytes) -> None:
-        """A datagram has come in; it is dropped if too many wait."""
+        """Queue a received datagram, or drop it if the buffer is full."""
         if sum(len(waiting) for _, waiting in self._datagrams) + len(data) <= DATAGRAM_BUFFER:
             self._datagrams.append((source, data))
             self.wake(readers=True, writers=False)
 
     def fail(self, error: int) -> None:
-        """The kernel has an error for whoever uses the socket next."""
+        """Set a pending error, which the next call raises."""
         self._error = error
         self.wake(readers=True, writers=True)
 
@@ -516,8 +516,8 @@ class SimSocket:
 
     @property
     def events(self) -> int:
-        """What `poll` says of the socket: a sum of POLLIN and its like."""
-        connection, said = self._connection, 0
+        """The socket's current `poll` events, as a bit mask."""
+        connection, mask = self._connection, 0
         if self.type == stdlib.SOCK_DGRAM:
             return POLLOUT | POLLWRNORM | POLLWRBAND | (POLLIN | POLLRDNORM if self._datagrams else 0) | (POLLERR if self._error else 0)
         if self._listener is not None:
@@ -528,14 +528,14 @@ class SimSocket:
             return 0
         ended = connection.ended or connection.deaf or connection.over
         if ended:
-            said |= POLLIN | POLLRDNORM | POLLRDHUP
+            mask |= POLLIN | POLLRDNORM | POLLRDHUP
         if connection.over or (ended and connection.finished):
-            said |= POLLHUP
+            mask |= POLLHUP
         if connection.buffer:
-            said |= POLLIN | POLLRDNORM
+            mask |= POLLIN | POLLRDNORM
         if connection.error:
-            said |= POLLERR
-        return said | (POLLOUT | POLLWRNORM if connection.writable else 0)
+            mask |= POLLERR
+        return mask | (POLLOUT | POLLWRNORM if connection.writable else 0)
 
     @property
     def writable(self) -> bool:
@@ -543,7 +543,7 @@ class SimSocket:
         return self._connection is None or self._connection.writable
 
     async def pass_by(self) -> None:
-        """A checkpoint that cannot be cancelled: others run, if there are any."""
+        """Yield to other runnable tasks, if there are any, without checking for cancellation."""
         machine = self._machine
         engine = machine.engine
         if engine is None or machine.handle is not self._handle or not engine.alone(machine.world.trap):
@@ -552,25 +552,25 @@ class SimSocket:
     def wait(self, direction: str) -> Awaitable[object]:
         """Wait until the socket is ready, in one direction: "read" or "write"; see `Waiting`."""
         ready = self.readable if direction == "read" else self.writable
-        return checkpoint() if ready else self.waiting.wait(direction)  # noqa: ASYNC105  # whoever calls this awaits it
+        return checkpoint() if ready else self.waiting.wait(direction)  # noqa: ASYNC105  # the caller awaits it
 
     def wake(self, *, readers: bool, writers: bool) -> None:
-        """Let tasks look again."""
+        """Wake the tasks that wait for this socket, unless its program is dead."""
         if self._handle is self._machine.handle:
             self.waiting.wake(readers=readers, writers=writers)
 
     def interrupt(self) -> None:
-        """The program is about to close the socket: whoever waits is told."""
+        """Fail the waiting tasks, because the socket is about to be closed."""
         self.waiting.interrupt()
 
-    # -- parts ------------------------------------------------------------------------------------
+    # -- helpers ----------------------------------------------------------------------------------
 
     @property
     def fenced(self) -> bool:
         """True once the program that made the socket is dead."""
         return self._handle is not self._machine.handle
 
-    def _alive(self) -> None:
+    def _check_open(self) -> None:
         if self._descriptor == -1:
             self._raise(EBADF)
         if self._handle is not self._machine.handle:
@@ -579,24 +579,24 @@ class SimSocket:
             self._stack.catch_up(at_once=not self.awaited)
 
     def _connected(self) -> Connection:
-        self._alive()
+        self._check_open()
         if self._connection is None:
             self._raise(ENOTCONN)
         return self._connection
 
     def _bound(self) -> Endpoint:
-        """Where the socket is bound, to any free port if it was not."""
+        """Return the local endpoint, first binding to a free port if necessary."""
         if self.bound is None:
             self.bind((ANYWHERE[self.family == stdlib.AF_INET6], 0))
-            self._chosen = False
+            self._explicitly_bound = False
         assert self.bound is not None
         return self.bound
 
     @property
-    def _port_is_back(self) -> bool:
-        """Whether the kernel has taken back the port that it gave to a connection."""
+    def _port_released(self) -> bool:
+        """Whether the socket's ephemeral port was released when its connection ended."""
         gone = self._connection is None or self._connection.over
-        return self.type == stdlib.SOCK_STREAM and self._listener is None and not self._chosen and gone
+        return self.type == stdlib.SOCK_STREAM and self._listener is None and not self._explicitly_bound and gone
 
     def _endpoint(self, address: tuple[Any, ...]) -> Endpoint:
         return parse(self._machine.world, self.family, address)
@@ -615,11 +615,12 @@ class SimSocket:
             self._raise(error)
 
     def _wait(self, ready: Callable[[], bool], flags: int = 0) -> None:
-        """A call cannot go on yet.  In a thread of the host it waits.
+        """Block the calling host thread until `ready()` is true.
 
         Raises:
-            BlockingIOError: it is not to wait.
-            TimeoutError: it has waited for as long as the program wants.
+            BlockingIOError: The call is non-blocking.
+            RuntimeError: The caller is the event loop.
+            TimeoutError: The socket's timeout expired.
         """
         if self._timeout == 0.0 or flags & _AT_ONCE:
             raise would_block()
@@ -639,6 +640,6 @@ class _Owned(SimSocket):
     """A program's reference to a socket."""
 
     def __del__(self) -> None:
-        # Only in the host's own slice: a collection from outside happens at a moment that no schedule names.
+        # Close only in the host's own slice.  A garbage collection outside it happens at a nondeterministic time.
         if self._descriptor != -1 and not self.fenced and running.machine() is self._machine:
             self.close()

@@ -1,4 +1,4 @@
-"""The kernel of one machine: its ports, its connections, and the way of segments from and to the network."""
+"""The network stack of one machine: its ports and connections, and the routing of segments to them."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ if TYPE_CHECKING:
 __all__ = ["DATAGRAM_BUFFER", "LOOPBACK", "Stack"]
 
 FIRST_EPHEMERAL, LAST_EPHEMERAL = 32768, 60999
-"""The ports that Linux hands out."""
+"""Linux's range of ephemeral ports."""
 
 FIRST_DESCRIPTOR = 1_000_000
 """Descriptors of simulated sockets begin far above real ones."""
 
 LOOPBACK = 0.000_02
-"""After how many seconds a task hears of what its machine has sent itself."""
+"""The latency of the loopback interface, in seconds."""
 
 DATAGRAM_BUFFER = 212_992
-"""Bytes of datagrams that wait to be received; more are dropped."""
+"""The size of a socket's datagram receive buffer, in bytes.  Datagrams that do not fit are dropped."""
 
 
 class Stack:
@@ -45,7 +45,7 @@ class Stack:
         self.datagrams: dict[int, list[SimSocket]] = {}
         self.sockets: dict[int, SimSocket] = {}
         self.looped: deque[Delivery] = deque()
-        """What the machine has sent itself and not yet taken."""
+        """Loopback segments that have been sent but not yet received."""
         self._next_port = FIRST_EPHEMERAL
         self._descriptors = FIRST_DESCRIPTOR
 
@@ -58,19 +58,19 @@ class Stack:
         return self._descriptors
 
     def local_address(self, address: str) -> None:
-        """Check that an address is this machine's.
+        """Check that an address belongs to this machine.
 
         Raises:
-            OSError: it is not.
+            OSError: The address is not local.
         """
         if address not in ANYWHERE and not is_loopback(address) and address not in addresses_of(self.machine.index):
             self.raise_error(EADDRNOTAVAIL)
 
     def claim(self, socket: SimSocket, address: str, port: int) -> int:
-        """The port to bind to: the one that is wanted, or a free one for 0.
+        """Return the port to bind to: `port` itself, or a free ephemeral port if it is 0.
 
         Raises:
-            OSError: another socket has it.
+            OSError: The port is in use.
         """
         if port:
             if any(conflict(socket, other, address, port) for other in self.sockets.values()):
@@ -89,7 +89,7 @@ class Stack:
         self.listeners.setdefault(port, []).append(listener)
 
     def unlisten(self, listener: Listener, port: int) -> None:
-        """Accept no more; whoever is still in the queue is reset."""
+        """Stop listening, and reset the connections that were not accepted yet."""
         self.listeners[port].remove(listener)
         if not self.listeners[port]:
             del self.listeners[port]
@@ -99,10 +99,10 @@ class Stack:
             self.forget(connection)
 
     def connect(self, socket: SimSocket, local: Endpoint, remote: Endpoint) -> Connection:
-        """Begin a connection.
+        """Start a connection attempt.
 
         Raises:
-            OSError: nobody has such an address, or there is a connection between these two ports already.
+            OSError: No host has the address, or these two endpoints are already connected.
         """
         if machine_at(self.world, self.machine, remote[0]) is None:
             self.raise_error(ENETUNREACH)
@@ -115,7 +115,7 @@ class Stack:
         return connection
 
     def forget(self, connection: Connection) -> None:
-        """A connection is over; there may be another one between the same ports by now."""
+        """Unregister a connection, unless a newer one between the same endpoints has replaced it."""
         if self.connections.get((connection.local, connection.remote)) is connection:
             del self.connections[connection.local, connection.remote]
 
@@ -123,20 +123,20 @@ class Stack:
 
     @property
     def powered(self) -> bool:
-        """False once the machine has lost power: this kernel is no more."""
+        """False once the machine has lost power.  A reboot creates a new stack."""
         return self.machine.stack is self
 
     def hears(self, other: Stack) -> bool:
-        """True if news from another kernel can come now."""
+        """Return True if a segment from `other` could reach this machine now."""
         return other.powered and not self.network.is_cut(other.machine.name, self.machine.name)
 
     def reaches(self, machine: Machine) -> bool:
-        """True if a segment to a machine would be answered now."""
+        """Return True if `machine` has power and the links in both directions are intact."""
         here, there = self.machine.name, machine.name
         return machine.powered and not self.network.is_cut(here, there) and not self.network.is_cut(there, here)
 
     def crosses(self, address: str) -> bool:
-        """A program is about to send something there, which is a boundary.  False if it has not survived that, so that nothing is sent."""
+        """Pass the `send` boundary for a send to `address`.  Return False if a fault killed the program there."""
         machine = self.machine
         if machine.armed:
             handle = machine.handle
@@ -147,7 +147,7 @@ class Stack:
         return True
 
     def transmit(self, segment: Segment, target: Machine | None = None) -> None:
-        """Put a segment on its link to a machine, by default the one that has its address."""
+        """Send a segment to `target`, by default the machine that has the segment's target address."""
         machine = self.machine
         if machine.stack is not self:
             return
@@ -159,7 +159,7 @@ class Stack:
         self.network.carry(machine, target, segment)
 
     def arrive(self, segment: Segment) -> None:
-        """A segment has come in."""
+        """Handle an incoming segment."""
         kind = segment.kind
         if kind == DATAGRAM:
             self._datagram(segment)
@@ -172,29 +172,29 @@ class Stack:
             if connection is not None and connection is segment.about:
                 connection.arrive(segment)
         elif kind == SYN:
-            self._called(segment, connection)
+            self._on_syn(segment, connection)
         elif connection is None:
-            if not self._late(segment):
+            if not self._is_time_wait(segment):
                 self.refuse(segment)
         elif connection.listener is None:
             connection.arrive(segment)
         elif segment.origin is not None and segment.origin is connection.other:
             if segment.origin.other is connection:
                 self._admit(connection, connection.listener, segment)
-            elif not self._late(segment):  # an old SYN has opened this end, and the segment acknowledges an earlier one
+            elif not self._is_time_wait(segment):  # an old SYN has opened this end, and the segment acknowledges an earlier one
                 self.refuse(segment)
 
     def refuse(self, segment: Segment) -> None:
-        """There is no such connection here, or nobody who would read what has come: reset the one that it was sent from."""
+        """Answer a segment with a reset."""
         self.transmit(Segment(RST, segment.target, segment.source, self, about=segment.origin))
 
-    def _late(self, segment: Segment) -> bool:
-        """True for what comes once more, or late, to a connection that both sides have ended: TIME_WAIT is there to take it."""
+    def _is_time_wait(self, segment: Segment) -> bool:
+        """Return True for a late or duplicate segment of a cleanly closed connection, which TIME_WAIT would absorb."""
         here = segment.origin.other if segment.origin is not None else None
         return here is not None and here.other is segment.origin and here.stack is self and here.ended and here.finished and not here.reset
 
-    def _called(self, segment: Segment, connection: Connection | None) -> None:
-        """A SYN has come: of somebody who calls, or has called long ago, and perhaps where there is a connection already."""
+    def _on_syn(self, segment: Segment, connection: Connection | None) -> None:
+        """Handle a SYN.  It may be a stale duplicate, and `connection` may already use the same endpoints."""
         caller = segment.origin
         assert caller is not None
         if connection is None:
@@ -204,11 +204,11 @@ class Stack:
         elif connection.listener is not None:
             if connection.other is caller:
                 connection.answer(segment)
-            else:  # that one has never become a connection
+            else:  # the earlier handshake never completed
                 self.forget(connection)
                 self._handshake(segment)
         elif connection.other is not caller and caller.attempting:
-            # The peer has lost power and uses its port again.  It will say that it knows nothing of this connection, and call again.
+            # The peer has rebooted and reused its port.  It will answer this ACK with a reset and then retry.
             self.transmit(Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other))
 
     def _handshake(self, segment: Segment) -> None:
@@ -226,7 +226,7 @@ class Stack:
             connection.answer(segment)
 
     def _admit(self, connection: Connection, listener: Listener, segment: Segment) -> None:
-        """Whoever called knows that there is a connection, so the program may have it."""
+        """Complete a passive handshake and queue the connection for `accept`."""
         if listener.full:
             self.lost(segment)
             return
@@ -237,7 +237,7 @@ class Stack:
         listener.socket.wake(readers=True, writers=False)
 
     def _listener(self, address: str, port: int) -> Listener | None:
-        """The listener for an address: one that is bound to it before one that is bound to any, and IPv4 ones before dual ones."""
+        """Return the listener for an address.  An exact match beats a wildcard, and an IPv4 wildcard beats a dual-stack one."""
         v6 = ":" in address
         some = [item for item in self.listeners.get(port, ()) if item.address == address]
         some += [item for item in self.listeners.get(port, ()) if item.address == ANYWHERE[v6]]
@@ -245,22 +245,22 @@ class Stack:
         return some[0] if some else None
 
     def lost(self, segment: Segment) -> None:
-        """The network lost a segment, or the peer's kernel did not take it: whoever sent it will send it again."""
+        """Report a dropped segment to its sender, which will retransmit it."""
         if segment.origin is not None and segment.stack.powered:
             segment.origin.lost(segment)
 
     def catch_up(self, *, at_once: bool) -> None:
-        """A program looks at its sockets without waiting: what the machine has sent itself has arrived by now.
+        """Deliver pending loopback segments before a program polls its sockets.
 
-        That is what is due after the time for which the program has blocked; or all of it, since on Linux a machine's way to itself takes
-        no time.  Tasks that wait are woken later nevertheless, so that two that talk to each other let time pass.
+        With `at_once`, deliver all of them, because loopback is synchronous on Linux.  Otherwise deliver those that became due while the
+        program was blocked.  Waiting tasks are still woken with a delay, so that two tasks talking to each other advance time.
         """
         now = self.world.now + self.machine.clock.blocked
         while self.looped and self.powered and (at_once or self.looped[0].sent + LOOPBACK <= now):
             self.network.take(self.looped[0], self.machine)
 
     def later(self, seconds: float, call: Callable[[], None]) -> None:
-        """Do something later, unless power is lost before."""
+        """Schedule `call` after `seconds`.  A power loss cancels it."""
         self.world.schedule_timer(self.world.now + seconds, self.machine, partial(self._later, call))
 
     def _later(self, call: Callable[[], None]) -> None:
@@ -270,14 +270,14 @@ class Stack:
     # -- keep-alive -------------------------------------------------------------------------------
 
     def keep_alive(self, connection: Connection) -> None:
-        """Ask a silent peer now and then whether it is still there, if the program wants that."""
+        """Schedule the next keepalive probe, if the connection has keepalive enabled."""
         if connection.idle is not None and not connection.reset:
             connection.watch += 1
             watch = connection.watch
             wait = max(connection.heard + connection.idle[0] - self.world.now, 0.001)
-            self.later(wait, lambda: self._ask(connection, watch, 0))
+            self.later(wait, lambda: self._probe_keepalive(connection, watch, 0))
 
-    def _ask(self, connection: Connection, watch: int, unanswered: int) -> None:
+    def _probe_keepalive(self, connection: Connection, watch: int, unanswered: int) -> None:
         if connection.reset or connection.closed or connection.idle is None or connection.watch != watch:
             return
         after, every, most = connection.idle
@@ -293,15 +293,15 @@ class Stack:
         elif unanswered >= most:
             connection.fail(ETIMEDOUT)
         else:
-            self.later(every, lambda: self._ask(connection, watch, unanswered + 1))
+            self.later(every, lambda: self._probe_keepalive(connection, watch, unanswered + 1))
 
     # -- datagrams --------------------------------------------------------------------------------
 
     def send_datagram(self, source: Endpoint, target: Endpoint, data: bytes) -> None:
-        """Send one.
+        """Send a datagram.
 
         Raises:
-            OSError: nobody has such an address.
+            OSError: No host has the target address.
         """
         if machine_at(self.world, self.machine, target[0]) is None:
             self.raise_error(ENETUNREACH)
@@ -322,20 +322,20 @@ class Stack:
                 socket.fail(ECONNREFUSED)
 
     def source_endpoint(self, bound: Endpoint, target: str) -> Endpoint:
-        """The endpoint that something sent from a bound socket comes from."""
+        """Return the source endpoint for a send from `bound` to `target`."""
         address, port = bound
         return (source_for(self.machine, target) if address in ANYWHERE else address), port
 
-    # -- the end ----------------------------------------------------------------------------------
+    # -- process exit -----------------------------------------------------------------------------
 
     def process_killed(self) -> None:
-        """The process is gone: its sockets are closed, as by itself, in the order in which they were made."""
+        """Release the sockets of a killed process, in order of creation."""
         for socket in list(self.sockets.values()):
             socket.release()
         self._empty()
 
     def process_ended(self) -> None:
-        """The process has ended by itself: the same, and it learns of it."""
+        """Close the sockets of a process that exited by itself."""
         for socket in list(self.sockets.values()):
             socket.close()
         self._empty()
@@ -347,5 +347,5 @@ class Stack:
 
     @staticmethod
     def raise_error(error: int) -> None:
-        """Raise an error as the operating system does."""
+        """Raise an OSError with this errno."""
         raise OSError(error, os.strerror(error))

@@ -1,20 +1,21 @@
-"""TCP: connections and listeners of one kernel.
+"""Simulated TCP connections and listeners.
 
-A connection is a pair of directions.  Bytes are numbered, arrive in whatever order the network makes of them, and are handed out in
-order.  What the network loses is sent again after a time-out that doubles, as Linux does it: 0.2 s at first for data (at most 15 times,
-or 8 once no program has the connection any more), 1 s for the handshake (at most 6 times, so that connecting to silence fails after 127 s).
+Bytes are numbered, may arrive out of order, and are delivered in order.  A lost segment is retransmitted after a timeout that doubles, as
+on Linux.  For data it starts at 0.2 s, with at most 15 retries, or 8 after the socket was closed.  For the handshake it starts at 1 s, with
+at most 6 retries, so an unanswered `connect` fails after 127 s.
 
-Acknowledgements are not sent as segments, but for the one that ends a handshake: until it has come, a listener's program hears nothing of
-the connection.  The simulator knows what was lost, so a kernel retransmits exactly what it would have
-retransmitted, without an event for every segment that arrived; and a sender sees how much its peer has read unless the way back is cut,
-in which case it knows only what it knew, and probes.  So back-pressure works: at most `CAPACITY` bytes are on their way or unread, and
-whoever wants to send more waits.
+The only acknowledgement that is sent as a segment is the one that completes the handshake.  The simulator knows which segments were lost,
+so it retransmits exactly those.  A sender sees directly how much its peer has read.  If the return link is cut, it keeps its last value and
+probes.  At most `CAPACITY` bytes can be in flight or unread, which provides back-pressure.
 
-A connection outlives its socket, and its process: its kernel goes on to deliver what was sent, and then the end.  It resets the connection
-instead if there was something that the program had not read, or if more comes.  What had arrived before a reset can still be read.
+A connection outlives its socket and its process: the kernel still delivers the sent data and the FIN.  It resets the connection instead if
+received data was unread, or if more arrives.  Data that arrived before a reset can still be read.
 
-Differences from Linux that a program could notice: a port can be bound again while connections of it are in TIME_WAIT, no Nagle, no path
-MTU, retransmission of each segment by itself.
+Observable differences from Linux:
+
+- A port can be bound again while its connections are in TIME_WAIT.
+- There is no Nagle algorithm and no path MTU.
+- Each segment is retransmitted separately.
 """
 
 from __future__ import annotations
@@ -34,27 +35,34 @@ if TYPE_CHECKING:
 __all__ = ["CAPACITY", "Connection", "Listener", "would_block"]
 
 CAPACITY = 131_072
-"""Bytes that are on their way or not yet read: a send and a receive buffer of 64 KiB each."""
+"""The most bytes that can be in flight or unread: a send and a receive buffer of 64 KiB each."""
 
 RTO, LONGEST_RTO, RETRIES, ORPHAN_RETRIES = 0.2, 120.0, 15, 8
 SYN_RTO, SYN_RETRIES = 1.0, 6
 SYN_AGAIN = 0.002
-"""How soon a SYN is sent again that met a connection of an earlier life: two ticks of the kernel."""
+"""The seconds until a SYN is retried after it met a stale connection: two kernel ticks."""
 SILENCE = 924.6
-"""After how many seconds without a sign of life a connection that has something to send is given up: what 15 retries take."""
+"""The seconds without a response after which a blocked sender gives up.  It is the duration of 15 retries."""
 
 _TLS_HANDSHAKE = b"\x16\x03"
 
 
 def would_block() -> BlockingIOError:
-    """The error of a call that would have to wait."""
+    """Return the error for a call that would block."""
     return BlockingIOError(EAGAIN, "Resource temporarily unavailable")
 
 
 class Connection:
-    """One end of a connection, as its kernel keeps it; `socket` is None before it is accepted and after it was closed.
+    """One end of a TCP connection.
 
-    `opened` is true once the handshake is over, as far as this end knows; `listener` is set until then at the end that was called.
+    Attributes:
+        socket: The program's socket.  It is None before `accept` and after `close`.
+        opened: Whether this end has completed the handshake.
+        listener: On the passive end, the listener, until the handshake completes.
+        finished: Whether this end has sent its FIN.
+        ended: Whether this end has received the peer's FIN.
+        deaf: Whether the program has shut down reading.
+        heard: When this end last heard from its peer.
     """
 
     __slots__ = (
@@ -94,7 +102,7 @@ class Connection:
         self._target = target
         self._blocked = False
 
-    # -- what programs do -------------------------------------------------------------------------
+    # -- called by sockets ------------------------------------------------------------------------
 
     def connect(self) -> None:
         """Begin the handshake."""
@@ -102,16 +110,16 @@ class Connection:
 
     @property
     def attempting(self) -> bool:
-        """True while this end has called and nobody has answered."""
+        """True while this end waits for the answer to its SYN."""
         return not (self.opened or self.reset or self.closed) and self.listener is None
 
     @property
     def over(self) -> bool:
-        """True once there is no connection any more: it was reset, or both ends have ended it and know so."""
+        """True once the connection was reset, or both ends have received each other's FIN."""
         return self.reset or (self.ended and self.finished and self.other is not None and self.other.ended)
 
     def room(self) -> int:
-        """How many bytes may be sent now."""
+        """Return how many bytes can be sent now."""
         other = self.other
         if other is not None and other.consumed > self._known and self.stack.hears(other.stack):
             self._known = other.consumed
@@ -119,7 +127,7 @@ class Connection:
 
     @property
     def writable(self) -> bool:
-        """True if a send would not wait: there is room, or an error to tell."""
+        """True if a send would not block, because there is buffer space or it would fail."""
         if self.error or self.reset or self.finished:
             return True
         if not self.opened:
@@ -131,15 +139,15 @@ class Connection:
 
     @property
     def readable(self) -> bool:
-        """True if there is something to read, be it the end or an error."""
+        """True if a receive would return data, the end of the stream or an error."""
         return bool(self.buffer) or self.ended or self.reset or self.deaf or bool(self.error)
 
     def send(self, data: bytes) -> int:
-        """Send what there is room for, and say how much.
+        """Send as much of `data` as fits, and return the number of bytes.
 
         Raises:
-            BlockingIOError: there is no room now.
-            OSError: the connection was reset or shut down.
+            BlockingIOError: The buffer is full.
+            OSError: The connection was reset or shut down.
         """
         if self.error:
             self.raise_error()
@@ -162,13 +170,13 @@ class Connection:
         return len(data)
 
     def receive(self, size: int, *, peek: bool = False) -> bytes | None:
-        """At most `size` bytes of what has arrived; none at the end, None if nothing has arrived.
+        """Return at most `size` received bytes, empty bytes at the end of the stream, or None if the call would block.
 
         Raises:
-            ConnectionResetError: the peer reset the connection, and everything that had arrived before has been read.
+            ConnectionResetError: The peer reset the connection, and all earlier data has been read.
         """
         if not self.buffer:
-            if self.ended:  # an error that came later is for whoever sends
+            if self.ended:  # an error after the FIN is reported by `send`
                 return b""
             self.raise_error()
             return b"" if self.reset or self.deaf else None
@@ -177,18 +185,18 @@ class Connection:
             del self.buffer[:size]
             self.consumed += len(data)
             if self.other is not None and self.other._blocked:
-                self.other._freed()
+                self.other._on_window_update()
         return data
 
     def shutdown(self) -> None:
-        """No more will be sent."""
+        """Send a FIN, unless one was sent or the connection was reset."""
         if not self.finished and not self.reset:
             self.finished = True
             self._transmit(self._segment(FIN, self.sent))
             self._forget_if_over()
 
     def close(self) -> None:
-        """The program has closed its socket, or died.  What was not read is lost, and the peer is told so."""
+        """Close this end.  If it has unread data, reset the connection."""
         self.socket = None
         if self.closed or self.reset:
             return
@@ -213,29 +221,29 @@ class Connection:
                 self._transmit(self._segment(RST))
 
     def raise_error(self) -> None:
-        """Tell of an error once."""
+        """Raise and clear the pending error, if there is one."""
         if self.error:
             error, self.error = self.error, 0
             self.stack.raise_error(error)
 
-    # -- what arrives -----------------------------------------------------------------------------
+    # -- incoming segments ------------------------------------------------------------------------
 
     def answer(self, call: Segment) -> None:
-        """Somebody has called, for the first time or again: say that there is a listener."""
+        """Answer a SYN, or a retransmitted one, with a SYN-ACK."""
         segment = self._segment(SYN_ACK)
         segment.attempt = call.attempt
         self._transmit(segment)
 
     def arrive(self, segment: Segment) -> None:
-        """A segment has come in that is for this end: of the connection that it belongs to, or in answer to what it sent."""
+        """Handle a segment for this end."""
         kind = segment.kind
         if kind == RST:
             self.heard = self.stack.world.now
             self.fail(ECONNREFUSED if self.attempting else EPIPE if self.ended and not self.finished else ECONNRESET)
         elif self.attempting:
-            self._answered(segment)
+            self._on_syn_reply(segment)
         elif segment.origin is not self.other:
-            if kind == SYN_ACK:  # to a SYN of an earlier connection
+            if kind == SYN_ACK:  # it answers the SYN of an earlier connection
                 self.stack.refuse(segment)
         else:
             self.heard = self.stack.world.now
@@ -244,10 +252,10 @@ class Connection:
             elif kind in (DATA, FIN):
                 self._take(segment)
 
-    def _answered(self, segment: Segment) -> None:
-        """Something has come while this end waits to be let in."""
+    def _on_syn_reply(self, segment: Segment) -> None:
+        """Handle a segment that arrives while this end waits for the answer to its SYN."""
         other = segment.origin
-        if segment.kind == SYN:  # both ends call each other, or one calls itself
+        if segment.kind == SYN:  # simultaneous open, or a socket that connects to itself
             self.other = other
             self.answer(segment)
         elif segment.kind == SYN_ACK and segment.about is self:
@@ -258,22 +266,22 @@ class Connection:
             self.stack.keep_alive(self)
             self._wake()
         else:
-            # The other end has a connection of an earlier life of this machine.  Told that there is none, it lets go of it.
+            # The peer still has a connection from before this machine rebooted.  Reset it, then retry.
             self.stack.refuse(segment)
             self.stack.later(SYN_AGAIN, lambda: self.connect() if self.attempting else None)
 
     def accepted(self) -> None:
-        """The handshake is over, and the listener's program may have the connection."""
+        """Mark the passive handshake as complete."""
         self.listener = None
         self.opened = True
         self.stack.keep_alive(self)
 
     def _take(self, segment: Segment) -> None:
-        """Data, or the end, perhaps ahead of what comes before, perhaps once more."""
+        """Receive a data or FIN segment, which may be out of order or a duplicate."""
         if segment.sequence < self.expected or self.ended:
             return
         if segment.kind == DATA and self.finished and (self.closed or self.deaf):
-            # Nobody will read it.
+            # The program can no longer read it.
             self.stack.refuse(segment)
             self.fail(ECONNRESET)
             return
@@ -300,7 +308,7 @@ class Connection:
             self.stack.forget(self)
 
     def fail(self, error: int) -> None:
-        """The connection is no more."""
+        """End the connection with the errno `error`."""
         if self.reset:
             return
         self.reset = True
@@ -309,45 +317,45 @@ class Connection:
         self._wake()
 
     def has(self, segment: Segment) -> bool:
-        """True if this end has a segment that its peer sent."""
+        """Return True if this end has already received `segment`."""
         if segment.kind in (SYN_ACK, ACK):
             return self.opened or self.reset
         if segment.kind == FIN:
             return self.ended
         return segment.sequence < self.expected or segment.sequence in self._ahead
 
-    # -- what is lost -----------------------------------------------------------------------------
+    # -- retransmission ---------------------------------------------------------------------------
 
     def lost(self, segment: Segment) -> None:
-        """The network lost a segment that this end sent: it is sent again later."""
+        """Schedule the retransmission of a lost segment."""
         if segment.kind == RST:
             return
         if segment.kind == SYN_ACK and self.other is not None:
-            # Whoever called hears nothing, and calls again.
+            # The client gets no answer, so it retransmits its SYN.
             call = self.other._segment(SYN)
             call.attempt, call.sent = segment.attempt, segment.sent
             self.other.lost(call)
             return
-        shaking = segment.kind in (SYN, ACK)
+        handshake = segment.kind in (SYN, ACK)
         attempt = segment.attempt
-        wait = SYN_RTO * 2**attempt if shaking else min(RTO * 2**attempt, LONGEST_RTO)
+        wait = SYN_RTO * 2**attempt if handshake else min(RTO * 2**attempt, LONGEST_RTO)
         copy = Segment(
             *(segment.kind, segment.source, segment.target, segment.stack, segment.sequence, segment.data, attempt + 1, segment.secret),
             origin=self,
             about=segment.about,
         )
         later = max(segment.sent + wait - self.stack.world.now, 0.0)
-        self.stack.later(later, lambda: self._again(copy, shaking=shaking))
+        self.stack.later(later, lambda: self._retransmit(copy, handshake=handshake))
 
-    def _again(self, segment: Segment, *, shaking: bool) -> None:
+    def _retransmit(self, segment: Segment, *, handshake: bool) -> None:
         other = self.other
         if self.reset or (other is not None and other.has(segment) and self.stack.hears(other.stack)):
             return
         if segment.kind == SYN and not self.attempting:
             return
-        most = SYN_RETRIES if shaking else ORPHAN_RETRIES if self.closed else RETRIES
+        most = SYN_RETRIES if handshake else ORPHAN_RETRIES if self.closed else RETRIES
         if segment.attempt > most or self.stack.world.now - self.heard > self.user_timeout:
-            if segment.kind != ACK:  # the connection is there, for this end
+            if segment.kind != ACK:  # this end already counts as connected
                 self.fail(ETIMEDOUT)
         else:
             self._transmit(segment)
@@ -355,13 +363,13 @@ class Connection:
     # -- waiting ----------------------------------------------------------------------------------
 
     def _wait_for_room(self) -> None:
-        """The writer waits until the peer has read something; in case that the news of it is lost, its kernel asks now and then."""
+        """Mark the sender as blocked, and start window probes in case the window update is lost."""
         if not self._blocked and self.opened:
             self._blocked = True
             self._probe_later(RTO)
 
-    def _freed(self) -> None:
-        """The peer has read something, and says so."""
+    def _on_window_update(self) -> None:
+        """Unblock the sender after the peer has read data, if the window update can get through."""
         if self.other is not None and self.stack.hears(self.other.stack):
             self._blocked = False
             self.stack.later(self.stack.network.latency, self._wake)
@@ -397,7 +405,7 @@ class Connection:
 
 
 class Listener:
-    """A port on which connections are accepted: the kernel completes handshakes before the program asks for them."""
+    """A listening port.  The kernel completes handshakes before the program calls `accept`."""
 
     __slots__ = ("address", "backlog", "queue", "socket", "v6_only")
 
@@ -410,5 +418,5 @@ class Listener:
 
     @property
     def full(self) -> bool:
-        """True while no more can wait to be accepted: Linux lets one more wait than the program has said."""
+        """True if the accept queue is full.  As on Linux, it holds `backlog + 1` connections."""
         return len(self.queue) > self.backlog

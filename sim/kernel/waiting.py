@@ -1,4 +1,4 @@
-"""Tasks that wait for sockets: at most one to read and one to write, as trio has it, and whoever watches several at once."""
+"""Tasks that wait for sockets.  As in trio, a socket has at most one reader and one writer.  Any number of pollers can watch it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _WOKEN = Given(None)
 
 
 class _Watch:
-    """A task that waits until something happens to one of several sockets; None once it has."""
+    """A task that waits for an event on any of several sockets.  `task` becomes None when it is woken."""
 
     __slots__ = ("task",)
 
@@ -30,13 +30,13 @@ class _Watch:
         self.task: Task | None = current_task()
 
     def abort(self, _: object) -> Abort:
-        """It waits no more."""
+        """Stop waiting because the task was cancelled."""
         self.task = None
         return Abort.SUCCEEDED
 
 
 async def until(ready: Callable[[], bool], several: Iterable[Waiting], seconds: float | None) -> None:
-    """Wait until something is true that only what happens to one of several sockets can make true, at most for so long."""
+    """Wait until `ready()` is true, for at most `seconds`.  It is rechecked after each event on one of `several`."""
     waitings = list(several)
     with trio.move_on_after(inf if seconds is None else seconds):
         while not ready():
@@ -51,7 +51,7 @@ async def until(ready: Callable[[], bool], several: Iterable[Waiting], seconds: 
 
 
 class Waiting:
-    """Who waits for one socket of a machine."""
+    """The tasks that wait for one socket."""
 
     __slots__ = ("_machine", "_parked", "_tasks", "watches")
 
@@ -62,16 +62,16 @@ class Waiting:
         self.watches: list[_Watch] = []
 
     def _leave(self, direction: str, _: object) -> Abort:
-        """Whoever waits is cancelled."""
+        """Remove a cancelled waiter."""
         del self._tasks[direction]
         return Abort.SUCCEEDED
 
     def wait(self, direction: str) -> Awaitable[object]:
-        """Wait to be woken, in one direction: "read" or "write".
+        """Wait to be woken for `direction`, which is "read" or "write".
 
         Raises:
-            trio.BusyResourceError: another task waits for the same.
-            trio.ClosedResourceError: the socket was closed meanwhile.
+            trio.BusyResourceError: Another task already waits for that direction.
+            trio.ClosedResourceError: The socket was closed during the wait.
         """
         tasks = self._tasks
         if direction in tasks:
@@ -80,7 +80,7 @@ class Waiting:
         return self._parked[direction]
 
     def wake(self, *, readers: bool, writers: bool) -> None:
-        """Let tasks look again, and run their host unless it is running."""
+        """Wake the pollers and the selected waiters, and run their host unless it is already running."""
         tasks, machine = self._tasks, self._machine
         engine = machine.engine
         if engine is None or not (tasks or self.watches):
@@ -101,7 +101,7 @@ class Waiting:
             machine.world.run(machine)
 
     def interrupt(self) -> None:
-        """The socket is about to be closed."""
+        """Raise ClosedResourceError in the waiting reader and writer."""
         engine = self._machine.engine
         tasks = list(self._tasks.values())
         self._tasks.clear()

@@ -1,7 +1,7 @@
-"""Partial broadcasts: what a host sends to several others at one moment reaches a bare majority, and late.
+"""Decide which hosts a partial broadcast misses, and how late it reaches the others.
 
-The simulator has no broadcast primitive.  A *broadcast* is all that one machine sends to two or more hosts of the system at one virtual
-instant.  Its fate is drawn once, from the run's seed, the sender and that instant, so it does not depend on the order of the sends.
+The simulator has no broadcast primitive.  A *broadcast* consists of the messages that one machine sends to two or more system hosts at one
+virtual instant.  Its fate depends only on the run's seed, the sender and that instant, not on the order of the sends.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ __all__ = ["fate"]
 
 
 def fate(seed: int, sender: str, sent: float, receivers: Sequence[str], *, member: bool, rate: float) -> tuple[Sequence[str], float]:
-    """Which receivers miss a broadcast, and how late it reaches the others, as a share (0 to 1) of the longest delay.
+    """Return the receivers that miss a broadcast, and its delay as a fraction of the longest delay.
 
-    Only the share `rate` of all broadcasts is affected.  As many receivers miss it as still leaves a majority.  A sender that is a `member`
-    of the system counts towards that majority even if it sends nothing to itself.
+    Only a fraction `rate` of all broadcasts is affected.  Those reach the smallest possible majority.  A sender that is a `member` of the
+    system counts towards that majority even if it sends nothing to itself.
     """
     number = keyed_integer(seed, "broadcast", sender, sent)
     if len(receivers) < 2 or number & 0xFFFF_FFFF >= rate * 2**32:

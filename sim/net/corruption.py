@@ -1,4 +1,4 @@
-"""What a message becomes when a bit of it flips on the way and nobody checks."""
+"""Simulate a flipped bit in a message that has no checksum."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ __all__ = ["corrupted"]
 
 
 def corrupted(value: Value, number: int) -> Value:
-    """The value with one of its parts slightly other, which one and how `number` decides; None and what is empty stay as they are.
+    """Return `value` with one number, character, byte or boolean changed.  `number` selects the change.
 
-    What it is made of stays: a receiver can take it apart, and finds a wrong number, letter, bit or truth.
+    The structure is preserved, so the receiver can still unpack it.  None, empty values and other types are returned unchanged.
     """
     if isinstance(value, bool):
         return not value

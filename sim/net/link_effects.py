@@ -1,7 +1,7 @@
-"""Trouble on a link: what faults do to the messages that cross it, over and above the noise of the whole run.
+"""The effects of faults on one link, in addition to the run's noise.
 
-Several faults may trouble a link at once: delays add up, the narrowest bandwidth counts, chances of loss and the like combine as
-independent ones.  A link that nothing troubles has no object here, and costs nothing.
+Several faults can affect a link at once.  Delays add up and the lowest bandwidth applies.  Probabilities of loss, duplication and
+reordering combine as independent events.  For other effects the largest value applies.  An unaffected link has no object and costs nothing.
 """
 
 from __future__ import annotations
@@ -20,11 +20,17 @@ __all__ = ["LinkTrouble", "Trouble"]
 
 
 class Trouble(msgspec.Struct, frozen=True):
-    """What one fault does to a link: seconds of delay, noise, bytes per second, the share of messages that it corrupts, and whether
-    messages are held until it ends.
+    """The effect of one fault on a link.
 
-    Second copies of messages come `copy_delay` seconds later than usual.  The share `stragglers` of the messages takes `straggler_delay`
-    seconds longer than the others.  The share `partial` of the broadcasts reaches only a majority, up to `broadcast_delay` seconds late.
+    Attributes:
+        delay: Extra seconds for every message.
+        noise: Extra noise.
+        bytes_per_second: The bandwidth limit.
+        hold: Whether messages are held until the fault ends.
+        corrupt: The fraction of messages that is corrupted.
+        copy_delay: Extra seconds for duplicates.
+        stragglers: The fraction of messages that is delayed by `straggler_delay` seconds.
+        partial: The fraction of broadcasts that reaches only a majority, up to `broadcast_delay` seconds late.
     """
 
     delay: float = 0.0
@@ -40,7 +46,7 @@ class Trouble(msgspec.Struct, frozen=True):
 
 
 class LinkTrouble:
-    """All the trouble of one link.  `held` are messages that wait to be released, with their sender's index and count of sends."""
+    """The combined effect of the active faults on one link.  `held` lists the held messages, with their sender's index and send count."""
 
     __slots__ = (
         "_busy", "_noise", "_troubles", "broadcast_delay", "copy_delay", "corrupt", "delay", "held", "hold", "noise", "partial", "rate",
@@ -58,17 +64,17 @@ class LinkTrouble:
         return bool(self._troubles)
 
     def add(self, trouble: Trouble) -> None:
-        """One more."""
+        """Activate the effect of a fault."""
         self._troubles.append(trouble)
         self._combine()
 
     def remove(self, trouble: Trouble) -> None:
-        """One less."""
+        """Deactivate the effect of a fault."""
         self._troubles.remove(trouble)
         self._combine()
 
     def lag(self, now: float, size: int) -> float:
-        """Seconds that a message of `size` bytes which is sent now takes longer: it waits for those before it, and is delayed."""
+        """Queue a message of `size` bytes and return its extra delay in seconds: queueing, transmission and the fixed delay."""
         start = max(now, self._busy)
         self._busy = start + size / self.rate
         return self._busy - now + self.delay
@@ -86,19 +92,19 @@ class LinkTrouble:
         self.broadcast_delay = max((trouble.broadcast_delay for trouble in some), default=0.0)
         noise = self._noise
         for trouble in some:
-            noise = _both(noise, trouble.noise)
+            noise = _combine_noise(noise, trouble.noise)
         self.noise = noise
 
 
-def _both(one: Noise, other: Noise) -> Noise:
-    """Latencies add up; chances combine as independent ones.  The noise of tasks and disks is no link's business."""
+def _combine_noise(one: Noise, other: Noise) -> Noise:
+    """Combine two noise levels for a link.  Latencies add up, and probabilities combine as independent events."""
     return Noise(
         latency=one.latency + other.latency,
-        loss=_either(one.loss, other.loss),
-        duplicate=_either(one.duplicate, other.duplicate),
-        reorder=_either(one.reorder, other.reorder),
+        loss=_combine_probability(one.loss, other.loss),
+        duplicate=_combine_probability(one.duplicate, other.duplicate),
+        reorder=_combine_probability(one.reorder, other.reorder),
     )
 
 
-def _either(one: float, other: float) -> float:
+def _combine_probability(one: float, other: float) -> float:
     return 1.0 - (1.0 - one) * (1.0 - other) if one and other else one or other

@@ -1,11 +1,10 @@
-"""The network: directed links with a base latency, noise, and cuts.
+"""The network: directed links with a base latency, noise and cuts.
 
-A message is decided once, when it is sent: its latency, whether it is lost, whether a second copy follows.  It is then an event in
-the world's heap, ordered by (time, sender, the sender's own count of sends).  A **cut** is directed and counted, so that overlapping
-partitions end independently; a message is lost if its link is cut when it is sent or when it arrives.  A link may also be
-**troubled** by faults that delay, lose, double or hold its messages (`link_effects.py`).
+A message's latency, loss and duplication are decided when it is sent.  Its arrival is then an event in the world's heap.  A **cut** is
+directed and reference-counted, so overlapping partitions end independently.  A message is lost if its link is cut when it is sent or when
+it arrives.  Faults can also delay, drop, duplicate or hold the messages of a link (see `link_effects.py`).
 
-At noise 0 every link has the same latency, nothing is lost, and messages on a link keep their order.
+Without noise or faults, every link has the same latency, loses nothing and preserves order.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
 __all__ = ["ARRIVAL", "LATENCY", "Network"]
 
 ARRIVAL = 2
-"""Where the arrival of a message stands among the kinds of event (see `sim/world.py`)."""
+"""The rank of message arrivals among the kinds of event (see `sim/world.py`)."""
 
 LATENCY = 0.001
 """Base latency of every link, in seconds."""
@@ -43,8 +42,8 @@ Link = tuple[str, str]
 class _Undecided(NamedTuple):
     """A message that may be part of a partial broadcast.
 
-    `receivers` has everybody to whom its sender sent at that instant, and is complete only when the instant is over.  `sends` is the
-    sender's count of sends, and `longest` the longest delay in seconds.
+    `receivers` holds every host that the sender addressed at that instant, and is complete only afterwards.  `sends` is the sender's send
+    count, and `longest` is the longest delay in seconds.
     """
 
     message: Delivery
@@ -69,14 +68,14 @@ class Network:
         self.dropped = 0
 
     def dissolve(self) -> None:
-        """Hold neither itself nor its world; see `World.dissolve`."""
+        """Break the reference cycles to itself and its world.  See `World.dissolve`."""
         self._world = proxy(self._world)
         del self._arrive
 
     # -- cuts -------------------------------------------------------------------------------------
 
     def cut(self, links: Iterable[Link]) -> None:
-        """Cut directed links, once more each."""
+        """Add one cut to each directed link."""
         for link in links:
             self._cuts[link] = self._cuts.get(link, 0) + 1
 
@@ -94,7 +93,7 @@ class Network:
         self._cuts.clear()
 
     def is_cut(self, sender: str, to: str) -> bool:
-        """True while nothing passes from `sender` to `to`."""
+        """Return True if the link from `sender` to `to` is cut."""
         return (sender, to) in self._cuts
 
     @property
@@ -102,15 +101,15 @@ class Network:
         """The links that are cut now, sorted."""
         return tuple(sorted(self._cuts))
 
-    # -- trouble ----------------------------------------------------------------------------------
+    # -- link faults ------------------------------------------------------------------------------
 
     def trouble(self, links: Iterable[Link], trouble: Trouble) -> None:
-        """Trouble directed links, once more each."""
+        """Apply the effect of a fault to directed links."""
         for link in links:
             self._troubles.setdefault(link, LinkTrouble(self._world.noise.amount)).add(trouble)
 
     def calm(self, links: Iterable[Link], trouble: Trouble) -> None:
-        """End one such trouble of each link.  What was held is released, in the order of sending."""
+        """Remove the effect of a fault from directed links.  Held messages are released in the order of sending."""
         for link in links:
             troubled = self._troubles[link]
             troubled.remove(trouble)
@@ -124,7 +123,7 @@ class Network:
     # -- messages ---------------------------------------------------------------------------------
 
     def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None:
-        """Put a message on its link."""
+        """Send a message from `machine` to the host called `to`."""
         world = self._world
         target = world.machines.get(to)
         if target is None:
@@ -140,11 +139,11 @@ class Network:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
         if self._cuts or self._troubles or not world.noise.quiet:
             self._route(machine, target, message, len(payload))
-        else:  # nothing can become of it, and most messages are such
+        else:  # the common case: no fault or noise can affect it
             heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self._arrive, (message, target)))
 
     def carry(self, machine: Machine, target: Machine, segment: Segment) -> None:
-        """Put a kernel's segment on its link."""
+        """Send a TCP segment or UDP datagram from `machine` to `target`."""
         world = self._world
         self.sent += 1
         log = world.event_log
@@ -160,7 +159,7 @@ class Network:
             self._route(machine, target, message, segment.size)
 
     def _route(self, machine: Machine, target: Machine, message: Delivery, size: int) -> None:
-        """Decide what becomes of a message."""
+        """Apply cuts, link faults and noise to a message, and schedule its arrival unless it is lost or held."""
         world, to, now = self._world, target.name, message.sent
         if self._cuts and (machine.name, to) in self._cuts:
             self._drop(message, "cut")
@@ -188,7 +187,7 @@ class Network:
         arrives = now + self.latency + delay
         if troubled is not None:
             arrives += troubled.lag(now, size)
-            if troubled.stragglers and self._straggles(message, ordinal, troubled.stragglers):
+            if troubled.stragglers and self._is_late(message, ordinal, troubled.stragglers):
                 arrives += troubled.straggler_delay
             if duplicate is not None:
                 duplicate += troubled.copy_delay
@@ -201,11 +200,11 @@ class Network:
             heappush(world.heap, (arrives, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
         if duplicate is not None:
             copy = Delivery(machine.name, to, message.body, message.form, message.request, message.index, now)
-            # Half a count later: unique, and after the message itself should both arrive at once.
+            # Adding 0.5 keeps the key unique, and puts the copy second if both arrive at once.
             world.schedule_delivery(arrives + duplicate, machine.index, machine.sends + 0.5, copy, target)
 
     def _decide_broadcast(self, undecided: _Undecided) -> None:
-        """Lose, delay or deliver a message that is due.  This waits until now because who else it was sent to is not known before."""
+        """Drop, delay or deliver part of a broadcast.  This is decided on arrival, when all its receivers are known."""
         world, message = self._world, undecided.message
         sender = world.machines[message.sender]
         receivers = [name for name in undecided.receivers if world.machines[name].role == "system"]
@@ -218,12 +217,12 @@ class Network:
         else:
             self.arrive((message, undecided.target))
 
-    def _straggles(self, message: Delivery, ordinal: int, rate: float) -> bool:
-        """Whether a message is among the share `rate` that comes late."""
+    def _is_late(self, message: Delivery, ordinal: int, rate: float) -> bool:
+        """Return True if the message is in the fraction `rate` that is delayed."""
         return keyed_integer(self._world.seed, "straggle", message.sender, message.to, message.sent, ordinal) & 0xFFFF_FFFF < rate * 2**32
 
     def _corrupt(self, message: Delivery, ordinal: int, rate: float) -> bool:
-        """Perhaps corrupt a message.  Of a segment the checksum tells: it is lost, and this says False."""
+        """Corrupt the message with probability `rate`.  Return False if it is a segment, which its checksum causes to be dropped."""
         number = keyed_integer(self._world.seed, "corrupt", message.sender, message.to, message.sent, ordinal)
         if (number & 0xFFFF_FFFF) >= rate * 2**32:
             return True
@@ -234,9 +233,9 @@ class Network:
         return True
 
     def arrive(self, item: tuple[Delivery, Machine], *, held: bool = False) -> None:
-        """A message has crossed its link, if that is not cut, and reached its machine.
+        """Deliver a message.  Drop it if its link is cut or the receiver is dead, and queue it if the receiver is paused.
 
-        That may be dead, or paused: then it takes the message when it goes on, as `held`.
+        `held` marks a queued message that is delivered on resume.  It has already crossed its link.
         """
         message, target = item
         if self._cuts and not held and (message.sender, message.to) in self._cuts:
@@ -244,7 +243,7 @@ class Network:
             return
         world = self._world
         if message.form == SEGMENT:
-            self._segment(message, target)
+            self._on_segment(message, target)
             return
         handle = target.handle
         if handle is None:
@@ -269,20 +268,20 @@ class Network:
         if handle.arrive(message):
             world.run(target)
 
-    def _segment(self, message: Delivery, target: Machine) -> None:
-        """A segment has reached its machine, unless that has taken it already: see `take`."""
+    def _on_segment(self, message: Delivery, target: Machine) -> None:
+        """Deliver a segment, unless it is a loopback segment that `take` has delivered early."""
         if message.sender != message.to:
-            self._take(message, target)
-        elif message.body.stack.looped and message.body.stack.looped[0] is message:  # they come in the order of sending
+            self._deliver_segment(message, target)
+        elif message.body.stack.looped and message.body.stack.looped[0] is message:  # loopback preserves order
             self.take(message, target)
 
     def take(self, message: Delivery, target: Machine) -> None:
-        """A machine takes the first of what it has sent itself."""
+        """Deliver the oldest pending loopback segment of `target`."""
         message.body.stack.looped.popleft()
-        self._take(message, target)
+        self._deliver_segment(message, target)
 
-    def _take(self, message: Delivery, target: Machine) -> None:
-        """The kernel of a machine takes a segment, as long as there is power."""
+    def _deliver_segment(self, message: Delivery, target: Machine) -> None:
+        """Pass a segment to the kernel of `target`, or drop it if the machine has no power."""
         world, segment = self._world, message.body
         target.deliveries += 1
         if target.armed and target.alive:

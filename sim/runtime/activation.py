@@ -1,8 +1,13 @@
-"""While a world is being driven: what is switched on, and put back afterwards.
+"""Switch the process into simulation mode while a world is stepped ("driven").
 
-Inside the outermost `with drive:` trio belongs to the world, automatic garbage collection is off (a collection can run `__del__` of
-node objects at a moment that no schedule names), what hosts print or log, and warnings of them, go to the world with its virtual time,
-and the watchdog watches.  Outside everything is as it was, whatever happened.
+Inside the outermost `with world.drive:` block:
+
+- trio's global state and the standard library are redirected to the world.
+- Automatic garbage collection is off, because it would run `__del__` methods at nondeterministic times.
+- The hosts' output, log records and warnings are captured with their virtual time.
+- The watchdog is active.
+
+Everything is restored on exit, even after an exception.
 """
 
 from __future__ import annotations
@@ -29,7 +34,7 @@ __all__ = ["Drive"]
 
 
 _STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__stderr__": "stderr"}
-"""Attributes of `sys`, and the level of lines that hosts write there."""
+"""The captured streams of `sys`, with the log level of their lines."""
 
 _NO_ASYNCIO = "asyncio does not work on a simulated host, whose programs run on trio; use trio's functions instead"
 
@@ -41,11 +46,11 @@ class Drive:
         self._world = world
         self._trap = trap
         self._depth = 0
-        self._rang = False
+        self._alarmed = False
         self._aborted: BaseException | None = None
         self.listener = HostLogs(world)
         self.levels: dict[logging.Logger, int] = {}
-        """Of loggers that hosts have changed, what they were before."""
+        """The original levels of the loggers that hosts have changed."""
         self._level: int | None = None
         self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
         self._warnings = HostWarnings(world)
@@ -62,7 +67,7 @@ class Drive:
         root = logging.getLogger()
         self._root = root.level
         root.setLevel(min(root.level, logging.INFO) if self._level is None else self._level)
-        watchdog.watch(self._world)  # before the streams are changed: its thread keeps what it finds
+        watchdog.watch(self._world)  # before replacing the streams, because a new thread keeps `sys.stderr`
         attributes = vars(sys)  # not `setattr`, which `debugging.guard_streams` intercepts at a debugger's prompt
         for name, stream in self.streams.items():
             stream.real, attributes[name] = attributes[name], stream
@@ -79,7 +84,7 @@ class Drive:
             return False
         alarm = watchdog.unwatch(self._world)
         if alarm is not None:
-            self._blame(alarm)
+            self._report_alarm(alarm)
         self._interposition.__exit__()
         self._warnings.__exit__()
         attributes = vars(sys)
@@ -97,8 +102,8 @@ class Drive:
         if self._aborted is not None:
             aborted, self._aborted = self._aborted, None
             raise aborted from None
-        # An alarm may ring at the very end of the slice that it is for, and be heard only here.
-        return self._rang and isinstance(error, NeverYieldsError)
+        # The watchdog's exception may arrive just after its slice has ended.  Suppress it here.
+        return self._alarmed and isinstance(error, NeverYieldsError)
 
     def abort(self, error: BaseException) -> None:
         """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""
@@ -106,14 +111,14 @@ class Drive:
         self._aborted = error
 
     def check(self) -> bool:
-        """After a slice: if the watchdog had to break it off, the host is to blame, and the run is over."""
+        """Return True if the watchdog interrupted the last slice.  If so, record a crash of that host and stop the run."""
         alarm = watchdog.claim(self._world)
         if alarm is not None:
-            self._blame(alarm)
+            self._report_alarm(alarm)
         return alarm is not None
 
-    def _blame(self, alarm: Alarm) -> None:
-        self._rang = True
+    def _report_alarm(self, alarm: Alarm) -> None:
+        self._alarmed = True
         world = self._world
         if not world.stopped:
             world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, ())
@@ -121,23 +126,23 @@ class Drive:
 
     @staticmethod
     def culprit(error: BaseException) -> BaseException:
-        """The one exception that nurseries have wrapped, or the group if there are several."""
+        """Unwrap exception groups that contain a single exception."""
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
         return error
 
     @staticmethod
     def text(error: BaseException) -> str:
-        """What an exception says, if it can say it; of asyncio's, which looks for its event loop, what to do as well."""
+        """Return an exception's message, even if `str` fails.  Add advice if the program tried to use asyncio."""
         try:
-            said = str(error)
-        except Exception:  # noqa: BLE001  # of the program
+            message = str(error)
+        except Exception:  # noqa: BLE001  # `__str__` is user code
             return f"a {type(error).__name__} whose text cannot be made"
-        return f"{said}: {_NO_ASYNCIO}" if said == "no running event loop" else said
+        return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
 
     @staticmethod
     def describe(error: BaseException) -> tuple[str, tuple[str, ...]]:
-        """Where a program's exception was raised (`file:line in function`), and its traceback without our own and trio's frames."""
+        """Return `file:line in function` of a program's exception, and its traceback without simulator and trio frames."""
         every = traceback.extract_tb(error.__traceback__)
         frames = [frame for frame in every if is_program(frame.filename)] or every[-1:]
         where = f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else "nowhere"

@@ -1,12 +1,12 @@
-"""What hosts print, log and are warned of: lines with their host and virtual time, instead of text on somebody's terminal.
+"""Capture the hosts' output, log records and warnings as lines with a host and a virtual time.
 
-A line that is printed in parts is kept per incarnation until it is whole, so it does not matter who prints in the meantime or how the
-world is stepped; half a line dies with its program, as the buffer of a real one would.
+Partial lines are buffered per incarnation, so the output of different hosts never mixes.  A kill discards a partial line.
 
-A warning is a line too, once per incarnation and place, whatever filters the process has and whoever else collects warnings (pytest
-does); else the same schedule would be another run under a test than outside of one.  One warning is more than a line: **a coroutine
-that was never awaited** is an operation that its author believes was carried out, such as an fsync, so it is a crash of its host.
-CPython frees it, and tells `warnings`, at the very statement that lets go of it, which is as deterministic as the program is.
+A warning is logged once per incarnation and location.  The process's warning filters are ignored, so a schedule gives the same run inside
+and outside pytest.
+
+**A coroutine that was never awaited** crashes its host, because the author believes that the operation, such as an fsync, took place.
+CPython reports it at the statement that drops the last reference, so this is deterministic.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 __all__ = ["HostLogs", "HostOutput", "HostWarnings"]
 
 _UNAWAITED = "_warn_unawaited_coroutine"
-"""What CPython looks up in the module `warnings`, and calls with a coroutine that is freed before it was begun."""
+"""The hook in `warnings` that CPython calls when a coroutine is freed without having started."""
 
 
 class HostOutput(io.TextIOBase):
-    """Takes the place of a standard stream.  What is written between slices goes to `real`, as before."""
+    """A replacement for a standard stream.  Output from outside hosts goes to `real`."""
 
     real: TextIO
 
@@ -44,7 +44,7 @@ class HostOutput(io.TextIOBase):
         self._unfinished: dict[str, tuple[int, str]] = {}
 
     def write(self, text: str) -> int:
-        """Log the lines that are whole."""
+        """Log each complete line and buffer the rest."""
         machine = running.machine()
         if machine is None:
             return self.real.write(text)
@@ -59,12 +59,12 @@ class HostOutput(io.TextIOBase):
 
     @property
     def buffer(self) -> Any:
-        """For programs that write bytes."""
+        """The binary interface of the stream."""
         return self.real.buffer if running.machine() is None else _Bytes(self)
 
     @property
     def encoding(self) -> str:  # type: ignore[override]
-        """As everywhere."""
+        """Always UTF-8."""
         return "utf-8"
 
     # `input()` offers line editing only if these three describe the terminal.
@@ -83,10 +83,10 @@ class HostOutput(io.TextIOBase):
         return running.machine() is None and self.real.isatty()
 
     def close(self) -> None:
-        """The stream is everybody's."""
+        """Do nothing, because all hosts share the stream."""
 
     def flush(self) -> None:
-        """Nothing waits here that could be shown."""
+        """Flush the real stream if the caller is not a host."""
         if running.machine() is None:
             self.real.flush()
 
@@ -106,18 +106,18 @@ class _Bytes(io.BufferedIOBase):
         return len(data)
 
     def close(self) -> None:
-        """The stream is everybody's."""
+        """Do nothing, because all hosts share the stream."""
 
 
 class HostLogs(logging.Handler):
-    """What hears everything that hosts log and that reaches the root logger."""
+    """The handler that captures the hosts' log records at the root logger."""
 
     def __init__(self, world: World) -> None:
         super().__init__()
         self._world = world
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Log the record, whatever is wrong with it: logging never raises into the program that logs."""
+        """Log the record.  An error in formatting it is logged, not raised."""
         try:
             text = record.getMessage()
         except Exception as error:  # noqa: BLE001  # raised by the program's own objects
@@ -128,11 +128,11 @@ class HostLogs(logging.Handler):
 
 
 class HostWarnings:
-    """While entered, warnings of hosts are the world's; those of anybody else go where they would have gone."""
+    """A context manager that captures the hosts' warnings and passes other warnings on."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._told: set[tuple[str, int, type[Warning], str, str, int]] = set()
+        self._seen: set[tuple[str, int, type[Warning], str, str, int]] = set()
 
     def __enter__(self) -> None:
         self._elsewhere = warnings.filters, warnings.showwarning
@@ -156,18 +156,18 @@ class HostWarnings:
             return
         text = str(message)
         place = machine.name, machine.incarnation, category, text, filename, lineno
-        if place not in self._told:
-            self._told.add(place)
+        if place not in self._seen:
+            self._seen.add(place)
             self._world.event_log.log("warning", f"{category.__name__}: {text} ({filename}:{lineno})")
 
     def _unawaited(self, coroutine: CoroutineType[object, object, object]) -> None:
-        """A coroutine was freed that never began."""
+        """Handle a coroutine that was freed without having started."""
         world = self._world
         machine = world.running
         if machine is None or running.in_debugger():
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
-            where, made_there = _let_go(sys._getframe(1))
+            where, made_there = _find_drop_site(sys._getframe(1))
             advice = "write `await` before the call" if made_there else "`await` is missing where it was made, before it was let go of here"
             message = f"coroutine {coroutine.__qualname__!r} was never awaited: {advice}"
             own = is_program(coroutine.cr_code.co_filename)
@@ -175,8 +175,8 @@ class HostWarnings:
             world.stopped = True
 
 
-def _let_go(frame: FrameType | None) -> tuple[str, bool]:
-    """The program's line that is being executed, `file:line in function`, and whether it made what it throws away."""
+def _find_drop_site(frame: FrameType | None) -> tuple[str, bool]:
+    """Return `file:line in function` of the running user code, and whether that line discards a value that it just created."""
     innermost = frame
     while frame is not None and frame.f_code is not Engine.slice.__code__:
         code = frame.f_code

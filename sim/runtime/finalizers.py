@@ -1,13 +1,12 @@
-"""Finalizers of dead programs: which objects still have one to run, and how to keep it from running.
+"""Keep the finalizers of dead programs from running outside the simulation.
 
-A killed process runs none.  Here its objects live on in the interpreter that simulates it, and whatever frees them, a collection an hour
-later or the end of the process, would run their `__del__` as if they were anybody's.  Burying a program therefore collects its garbage
-while everything is fenced.  What is left then is held by module globals, class attributes and the like; from such objects the finalizer
-is taken: CPython runs none whose object is marked as finalized already (PEP 442).  While a world is open and nobody drives it, an
-automatic collection finds its garbage; so for that long all objects of its hosts are marked.
+A killed process runs no finalizers, but a simulated program's objects stay in the interpreter.  A later garbage collection would run their
+`__del__` against the real system.  Teardown therefore collects a program's garbage while its handles are fenced.  Objects that survive, for
+example in module globals, are marked as already finalized, so CPython never finalizes them (PEP 442).  The hosts' objects are also marked
+during any collection that happens while their world is open but not being driven.
 
-An object is a host's if it was made while its world was driven, or while a session was open, of a class or by a generator that is no part
-of Killpoint.  What is given to `weakref.finalize` is known exactly, since it is told who calls.
+An object belongs to a host if it was created while its world was driven or a session was open, and its class or generator is not
+Killpoint's.  `weakref.finalize` is wrapped, so the owner of its callbacks is known exactly.
 """
 
 from __future__ import annotations
@@ -34,16 +33,16 @@ if TYPE_CHECKING:
 __all__ = ["REPLACED", "Estate", "abandon", "run_at_exit"]
 
 _MARK = 8
-"""Bytes from an object back to the word of the collector's header that holds the mark."""
+"""The distance in bytes from an object back to the GC header word that holds the finalized flag."""
 _FINALIZED = 1
-_MADE = 1 << 9
-"""The flag of types that were made while Python ran (`Py_TPFLAGS_HEAPTYPE`), and may go again."""
+_HEAP_TYPE = 1 << 9
+"""`Py_TPFLAGS_HEAPTYPE`, the flag of types that are created at run time and can be freed."""
 
 _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType: "ag_code"}
 
 
 class Estate:
-    """What the hosts of a world have made that has a finalizer."""
+    """Tracks the objects with finalizers that a world's hosts have created."""
 
     __slots__ = ("_before", "_collections", "_made", "_marked", "threads")
 
@@ -53,23 +52,24 @@ class Estate:
         self._made: dict[int, weakref.ref[object]] = {}
         self._marked: list[weakref.ref[object]] = []
         self.threads: dict[HostThread, None] = {}
-        """Those in which a call of a host waits, in the order in which they began to."""
+        """The host threads with a blocked call, in the order in which they first blocked."""
 
     def begin(self) -> None:
-        """What is made from now on is the hosts'; what has been made since `end` is not."""
+        """Attribute objects that are created from now on to the hosts."""
         self._before = frozenset(_young())
 
     def note(self) -> None:
-        """Look at what was made; to be called before a collection makes it older, and when something else may be made."""
+        """Record the hosts' new objects.  Call this before a collection ages them, and before code outside hosts runs."""
         for place, thing in _young().items():
             if place not in self._before:
-                with suppress(TypeError):  # a class may say that nothing refers to it weakly
+                with suppress(TypeError):  # some classes do not support weak references
                     self._made[place] = weakref.ref(thing)
 
     def mark(self, *, coroutines: bool = False) -> None:
-        """Keep finalizers from running.
+        """Mark the recorded objects as finalized.
 
-        Those of coroutines only once their programs are buried: until then nothing else lets go of what their frames hold.
+        Coroutines are included only if `coroutines` is true, after teardown.  Until then, their finalizers must free what their frames
+        hold.
         """
         for reference in self._made.values():
             thing = reference()
@@ -80,7 +80,7 @@ class Estate:
                 self._marked.append(reference)
 
     def unmark(self) -> None:
-        """Let those run again that were kept from it."""
+        """Undo `mark`."""
         for reference in self._marked:
             thing = reference()
             if thing is not None:
@@ -88,11 +88,12 @@ class Estate:
         self._marked.clear()
 
     def settle(self) -> None:
-        """The world is over: end its threads, collect its garbage, which runs finalizers, and take them from what is left."""
+        """End the world's threads, collect its garbage, and disable the finalizers of the surviving objects."""
         while self.threads:
             self.threads.popitem()[0].end()
         now, before = _collections(), self._collections
-        # Only as far as collections have moved what was made since: looking at everything there is takes long.  It begins with `note`.
+        # A full collection is slow, so collect only the generations that the hosts' objects can have reached.  The GC callback calls
+        # `note`.
         gc.collect(2 if now[1:] != before[1:] else int(now != before))
         self.mark(coroutines=True)
         self._made.clear()
@@ -100,7 +101,7 @@ class Estate:
 
 
 def abandon(thing: object) -> None:
-    """Let something be freed without running what it would do then: of a suspended coroutine, the rest of its code."""
+    """Mark an object as finalized, so that freeing it runs no code."""
     _header(thing).value |= _FINALIZED
 
 
@@ -109,46 +110,46 @@ def _header(thing: object) -> ctypes.c_size_t:
 
 
 def _young() -> dict[int, object]:
-    """What was made since the last collection and has a finalizer, by address."""
+    """Return the objects with finalizers in the youngest generation, by address."""
     return {id(thing): thing for thing in _finalizable(gc.get_objects(generation=0))}
 
 
 def _collections() -> tuple[int, ...]:
-    """How often each generation was collected."""
+    """Return the number of collections of each generation."""
     return tuple(generation["collections"] for generation in gc.get_stats())
 
 
 _known: weakref.WeakKeyDictionary[type, bool] = weakref.WeakKeyDictionary([(trio.Nursery, False)])
-"""Weak, since programs make classes as they run, and what these refer to may be a whole world.
+"""A cache for `_has_finalizer`.  It is weak, because a class that a program creates can refer to a whole world.
 
-A nursery only looks whether its children have ended, and those of dead programs have none left.
+A nursery's finalizer only asserts that it has no children, which holds after teardown.
 """
 _harmless: set[type] = set()
-"""Of those without finalizers, the ones that CPython or a module holds anyway: the most, so that they are passed over quickly."""
+"""Long-lived types without finalizers.  Most objects have one of them and can be skipped quickly."""
 
 
 def _has_finalizer(kind: type) -> bool:
-    """Whether objects of a type may run code of a program when they are freed."""
+    """Return True if freeing an object of this type can run user code."""
     found = _known.get(kind)
     if found is None:
         own = isinstance(getattr(kind, "__del__", None), FunctionType) and not kind.__module__.startswith("killpoint.")
         found = _known[kind] = kind in _CODE or own
-        if not found and (not kind.__flags__ & _MADE or getattr(sys.modules.get(kind.__module__), kind.__name__, None) is kind):
+        if not found and (not kind.__flags__ & _HEAP_TYPE or getattr(sys.modules.get(kind.__module__), kind.__name__, None) is kind):
             _harmless.add(kind)
     return found
 
 
 def _finalizable(things: Sequence[object]) -> list[object]:
-    """Those that may run code of a program when they are freed.
+    """Return the objects that can run user code when they are freed.
 
-    There may be many things and few of these, so no code of ours runs for each thing.
+    The list is long and the result short, so no Python code runs per object.
     """
     kinds = {kind for kind in set(map(type, things)) - _harmless if _has_finalizer(kind)}
     found = compress(things, map(kinds.__contains__, map(type, things))) if kinds else ()
     return [thing for thing in found if type(thing) not in _CODE or is_program(getattr(thing, _CODE[type(thing)]).co_filename)]
 
 
-def _guarded(real: Callable[..., None]) -> Callable[..., None]:
+def _wrap_finalize_init(real: Callable[..., None]) -> Callable[..., None]:
     @wraps(real)
     def begin(call: weakref.finalize[Any, Any], thing: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
         real(call, thing, function if running.machine() is None else _while_hosts_run(function), *args, **kwargs)
@@ -157,7 +158,7 @@ def _guarded(real: Callable[..., None]) -> Callable[..., None]:
 
 
 def _while_hosts_run(function: Callable[..., Any]) -> Callable[..., Any]:
-    """What a host has left to be called: where no host's code runs, nobody is there any more to call it."""
+    """Wrap a host's `weakref.finalize` callback so that it does nothing outside hosts."""
 
     @wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
@@ -167,8 +168,8 @@ def _while_hosts_run(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def run_at_exit() -> None:
-    """Let calls of `weakref.finalize` be made at the exit of the process: the first one sees to it, and a host's could not."""
+    """Make `weakref.finalize` register its atexit hook now.  If a host made the first call, the registration would be ignored."""
     weakref.finalize(run_at_exit, run_at_exit).detach()
 
 
-REPLACED = ((weakref.finalize, "__init__", _guarded(weakref.finalize.__init__)),)
+REPLACED = ((weakref.finalize, "__init__", _wrap_finalize_init(weakref.finalize.__init__)),)

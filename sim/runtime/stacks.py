@@ -25,7 +25,7 @@ __all__ = ["Entry", "Stack", "exception_stack", "running_stack", "task_stacks"]
 
 
 class Entry(NamedTuple):
-    """A frame, with the instruction and the line at which it stands."""
+    """A frame with its current instruction and line."""
 
     frame: FrameType
     instruction: int

@@ -1,4 +1,4 @@
-"""In which order the runnable tasks of a host run: oldest first, unless the noise decides otherwise."""
+"""Order the runnable tasks of a host: oldest first, unless noise shuffles them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ __all__ = ["arrange"]
 
 
 def arrange(world: World, batch: Batch) -> None:
-    """Arrange a batch of runnable tasks of the host that is running; trio takes them from the end."""
+    """Reorder a batch of the running host's runnable tasks in place.  trio pops tasks from the end."""
     machine = world.running
     if machine is None:
         return

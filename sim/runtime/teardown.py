@@ -1,7 +1,7 @@
-"""Freeing what dead programs have left behind.
+"""Free the frames and garbage of dead programs.
 
-A killed program's frames are kept as they stand, since freeing them runs its clean-up code.  When the run is over they are freed, with
-every handle fenced and everything that they print or raise discarded; and so is the garbage that the run has made (`finalizers.py`).
+Freeing a killed program's frames would run its cleanup code, so they are kept until the run ends.  They are then freed with all handles
+fenced and all output and exceptions discarded.  `finalizers.py` handles the remaining garbage.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
 __all__ = ["bury", "collect", "open_worlds"]
 
 open_worlds: WeakSet[World] = WeakSet()
-"""Worlds that have not been buried."""
+"""The worlds that have not been torn down."""
 
 
 def bury(world: World, dead: list[tuple[Machine, Engine]]) -> None:
-    """Free programs of a world that is over; empties the list, since the last reference must go while everything is fenced."""
+    """Tear down the programs in `dead`.  The list is emptied, because the last references must be dropped while everything is fenced."""
     if dead:
         with world.drive:
-            with _unheard():
+            with _silenced():
                 for machine, engine in dead:
                     _bury(world, machine, engine)
             with _fenced(world):
@@ -49,14 +49,14 @@ def bury(world: World, dead: list[tuple[Machine, Engine]]) -> None:
 
 
 def collect(world: World) -> None:
-    """Collect garbage in the midst of a run.  Its clean-up code is that of dead hosts."""
+    """Collect garbage during a run.  Finalizers run fenced, as code of a dead host."""
     with _fenced(world):
         gc.collect()
 
 
 @contextmanager
-def _unheard() -> Iterator[None]:
-    """Nobody hears what is warned of here, nor of errors that cannot be raised."""
+def _silenced() -> Iterator[None]:
+    """Suppress warnings and unraisable exceptions inside the block."""
     unraisable, sys.unraisablehook = sys.unraisablehook, lambda _: None
     hooks = sys.get_asyncgen_hooks()
     try:
@@ -70,37 +70,37 @@ def _unheard() -> Iterator[None]:
 
 @contextmanager
 def _fenced(world: World) -> Iterator[None]:
-    """What runs here runs on a machine that is dead and never was: it touches nothing, and nobody hears of it."""
-    nobody = Machine(world, "nobody", -1, "outsider", _nothing)
-    before, world.running = world.running, nobody
+    """Run the block as a dead placeholder machine, so that its code has no effect and no output."""
+    placeholder = Machine(world, "nobody", -1, "outsider", _nothing)
+    before, world.running = world.running, placeholder
     unraisable, sys.unraisablehook = sys.unraisablehook, lambda _: None
     try:
         yield
     finally:
         world.running, sys.unraisablehook = before, unraisable
-        nobody.dissolve()
+        placeholder.dissolve()
 
 
 async def _nothing(_host: object) -> None:
-    """The program of nobody."""
+    """Do nothing.  This is the placeholder machine's program."""
 
 
 def _bury(world: World, machine: Machine, engine: Engine) -> None:
-    # While it is the running one, what clean-up code prints is that of a dead host, which is nobody's.
+    # Run the cleanup code as the dead host, so that its output is discarded.
     world.running = machine
     world.slices += 1
     try:
         engine.bury()
     except NeverYieldsError:
-        pass  # it came too late to be caught where it belonged
+        pass  # a late exception from the watchdog
     finally:
         world.running = None
     if watchdog.alarmed:
         world.drive.check()
 
 
-def _collects(phase: str, _info: object) -> None:
-    """Before and after every garbage collection of the process."""
+def _on_collection(phase: str, _info: object) -> None:
+    """Track and protect the hosts' objects around every garbage collection."""
     driven = running.driven()
     for world in list(open_worlds):
         if phase == "stop":
@@ -111,15 +111,15 @@ def _collects(phase: str, _info: object) -> None:
             world.estate.mark()
 
 
-gc.callbacks.append(_collects)
+gc.callbacks.append(_on_collection)
 
 
 def _bury_all() -> None:
-    """Worlds that are still open when the interpreter ends are buried while there still is an interpreter."""
+    """Tear down the worlds that are still open at interpreter exit."""
     for world in list(open_worlds):
         world.bury()
 
 
-# After what runs the calls of `weakref.finalize`, so that it comes before that at the exit.
+# atexit runs hooks in reverse order, so this makes teardown run before the `weakref.finalize` callbacks.
 finalizers.run_at_exit()
 atexit.register(_bury_all)

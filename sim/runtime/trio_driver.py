@@ -1,19 +1,18 @@
-"""Driving trio: one runner per host, stepped synchronously.
+"""Step trio synchronously, with one runner per host.
 
-trio's event loop is a generator, `unrolled_run`, that yields how long it could sleep and is sent the I/O events that came
-meanwhile.  trio's own `run` and guest mode drive it against the operating system; we drive it against virtual time.  A **slice**
-of a host sends into its generator until nothing in it is runnable; then control is back with the world's event heap.  There are
-no threads, no descriptors and no epoll: the I/O manager and the wake-up socket pair are replaced by null objects.
+trio's event loop is a generator, `unrolled_run`, which yields how long it could sleep and receives I/O events.  This module drives it in
+virtual time.  A **slice** advances one host's generator until nothing is runnable.  The I/O manager and the wakeup socket pair are replaced
+by null objects, so no real descriptor is used.
 
-What trio keeps per thread (which runner is current, async generator hooks, sniffio's marker) is swapped at each slice, and all of
-it is put back when the outermost call returns, so a simulation can be stepped from inside another event loop.
+trio's thread-local state is switched for each slice and restored when the outermost call returns.  A simulation can therefore be stepped
+from inside another event loop.
 
-A host that is killed is never sent to again: its frames stay where they are and not one line of clean-up code runs.  To stop a
-host from *within* its own slice, the batch of runnable tasks that trio is working through is emptied; trio hands us that very
-list when it asks for the tasks to be shuffled, which is also where task order is decided.
+A killed host's generator is never resumed, so none of its cleanup code runs.  To stop a host during its own slice, the driver empties
+trio's current batch of runnable tasks.  It receives that list when trio asks its random generator to shuffle it, which is also where task
+order is decided.
 
-**Every private name of trio that Killpoint uses is used here, in `trio_parts.py` or in `trio_sockets.py`, and nowhere else**;
-`tests/sim/runtime/test_trio_driver.py` says which one moved when one does.  Checked against trio 0.35.
+**Only this module, `trio_parts.py` and `trio_sockets.py` use private names of trio.**  `tests/sim/runtime/test_trio_driver.py` reports any
+that change.  Checked against trio 0.35.
 """
 
 from __future__ import annotations
@@ -63,21 +62,21 @@ _Hook = Callable[[AsyncGenerator[object, object]], None]
 
 
 class HasNow(Protocol):
-    """What has a virtual time, in seconds."""
+    """An object with a virtual time in seconds."""
 
     now: float
 
 
 class HasClock(Protocol):
-    """A machine's clock: how many seconds it is ahead of the world."""
+    """A machine's clock, which is `ahead` seconds ahead of the world's time."""
 
     ahead: float
 
 
 class HostClock(trio.abc.Clock):
-    """A host's clock: reads the world's virtual time and remembers the next deadline that trio asked about.
+    """A host's trio clock.  It reads virtual time and remembers the last deadline that trio asked about.
 
-    It is also what a runner holds of ours, so it keeps the runner's async generator hooks, from its first generator until it is buried.
+    It also stores the runner's async generator hooks until teardown, because it is the simulator's only object that a runner exposes.
     """
 
     __slots__ = ("__weakref__", "clock", "deadline", "hooks", "world")
@@ -89,25 +88,23 @@ class HostClock(trio.abc.Clock):
         self.hooks: tuple[_Hook | None, _Hook | None] | None = None
 
     def start_clock(self) -> None:
-        """Nothing to start: virtual time runs by itself."""
+        """Do nothing, because the world advances virtual time."""
 
     def current_time(self) -> float:
-        """Seconds since some moment, another one in each process."""
+        """Return the time in seconds.  Its origin differs in each process."""
         return self.world.now + self.clock.ahead
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
-        """Seconds until a deadline; keeps it for the driver, which needs the instant and not the difference."""
+        """Return the seconds until `deadline`, and store the deadline itself for the driver."""
         self.deadline = deadline
-        return deadline - (self.world.now + self.clock.ahead)  # so rounded that it is 0 only if the deadline has come
+        return deadline - (self.world.now + self.clock.ahead)  # this order of operations gives 0 only when the deadline is reached
 
 
 class TaskTrap:
-    """Takes the place of trio's random source: trio shows it every batch of runnable tasks before running it.
+    """A replacement for trio's random generator, which intercepts each batch of runnable tasks.
 
-    `batch` is the live list that trio pops tasks from, last first; `order` is asked to arrange batches of more than one.
-
-    The random source is one for the whole process.  A thread other than `thread`, which drives the world, may run trio as well, and gets
-    what it would get otherwise: from `usual`.
+    `batch` is the live list from whose end trio pops tasks.  `order` arranges batches with more than one task.  The generator is
+    process-wide, so calls from threads other than `thread` are passed to the original one, `usual`.
     """
 
     __slots__ = ("batch", "order", "thread", "usual")
@@ -119,15 +116,15 @@ class TaskTrap:
         self.usual: Random = _run._r
 
     def random(self) -> float:
-        """What trio asks for in another thread that has not noticed yet that scheduling is deterministic."""
+        """Delegate to the original generator, for trio running in another thread."""
         return self.usual.random()
 
     def uniform(self, low: float, high: float) -> float:
-        """What an event loop that another thread begins asks for, for its clock."""
+        """Delegate to the original generator, for the clock of a trio run in another thread."""
         return self.usual.uniform(low, high)
 
     def shuffle(self, batch: Batch) -> None:
-        """Called by trio with the runnable tasks sorted by age."""
+        """Order a batch of runnable tasks, which trio passes sorted by age."""
         if get_ident() != self.thread:
             self.usual.shuffle(batch)
             return
@@ -138,10 +135,10 @@ class TaskTrap:
 
 
 def _postponed(tasks: int) -> None:
-    """Ask for the order of so many tasks, as trio would if none was postponed: so noise and digests do not depend on that."""
+    """Draw the task order that trio would have drawn without a postponed task, so that noise and digests stay the same."""
     trap = _run._r
     if isinstance(trap, TaskTrap):
-        trap.order([None] * tasks)  # nobody looks at them
+        trap.order([None] * tasks)  # only the length matters
 
 
 _NO_EVENTS: tuple[()] = ()
@@ -151,19 +148,20 @@ _FOREIGN = (
 )
 _MAX_TICKS = 100_000
 _FEW = range(100)
-"""Steps that a task takes alone before it is looked at whether the host ever waits."""
+"""The most steps that a lone task takes on the fast path before the normal loop, which detects livelocks, takes over."""
 
 
 class LivelockError(Exception):
-    """A host ran a great many ticks without ever waiting for time or for a message."""
+    """A host ran too many event loop ticks without waiting for time or a message."""
 
 
 class Engine:
     """One host's trio runner.
 
-    `slice()` runs it until nothing is runnable, and returns a moment before which there is no deadline (the host's seconds, or `inf`).
-    `next_deadline()` is exact, and takes longer.  `halted` is true once the host was stopped in the midst of its slice, for now, or for
-    good if it is `poisoned` as well.  `finished` is true once the main task has returned; `error()` is what it raised, if it did.
+    Attributes:
+        halted: Whether the host was stopped during its slice.
+        poisoned: Whether that stop is permanent.
+        finished: Whether the main task has ended.  `error()` returns its exception, if any.
     """
 
     __slots__ = ("_deadlines", "_generator", "_idle_at", "_runner", "clock", "finished", "halted", "poisoned", "started")
@@ -196,23 +194,25 @@ class Engine:
         self._generator = generator
 
     def slice(self) -> float | None:
-        """Run what is runnable, from the beginning of the program or from where it waits; no deadline is before what it returns.
+        """Run the host until nothing is runnable.
 
-        That is None once the host is `halted` or has `finished`.
+        Returns:
+            A lower bound on its next deadline by its own clock, or None if it is `halted` or `finished`.  `next_deadline` is exact but
+            slower.
 
         Raises:
-            LivelockError: the host is still busy after a hundred thousand ticks without virtual time passing.
+            LivelockError: The host is still busy after 100,000 ticks at one virtual instant.
         """
         runner, context = self._runner, host_threads.context
         context["runner"] = runner
         self.halted = False
         runnable = runner.runq
         if len(runnable) == 1 and not runner.instruments:
-            # Most slices are a task alone that takes a message and waits for the next: trio's loop around that would cost more than it.
-            # What a tick does besides is nothing while nothing else is runnable or due.
+            # Fast path: in most slices a single task handles one message, which costs less than a tick of trio's loop.  The rest of a tick
+            # has no effect while nothing else is runnable or due.
             clock, deadlines = self.clock, self._deadlines
             now = clock.world.now + clock.clock.ahead
-            deadline = clock.deadline  # of the last slice: since then some may have been taken back, but none is earlier
+            deadline = clock.deadline  # from the last slice, and still a lower bound
             for _ in _FEW:
                 if deadline <= now or runner.waiting_for_idle:
                     break
@@ -221,8 +221,8 @@ class Engine:
                 send, value = task._next_send_fn, task._next_send
                 task._next_send_fn = task._next_send = None
                 try:
-                    message = task.context.run(send, value)  # type: ignore[arg-type]  # what is runnable has one
-                except BaseException as error:  # noqa: BLE001  # StopIteration, or of the program
+                    message = task.context.run(send, value)  # type: ignore[arg-type]  # a runnable task has a send function
+                except BaseException as error:  # noqa: BLE001  # StopIteration, or the program's exception
                     self._ended(task, error)
                     if not runner.tasks and not self.halted:
                         del context["task"]
@@ -238,7 +238,7 @@ class Engine:
                 if self.halted:
                     return None
                 heap = deadlines._heap
-                deadline = heap[0][0] if heap else inf  # perhaps out of date, but none is earlier
+                deadline = heap[0][0] if heap else inf  # possibly stale, but a lower bound
                 if deadline <= now:
                     deadline = deadlines.next_deadline()
                 if runnable:
@@ -269,7 +269,7 @@ class Engine:
         return self.clock.deadline
 
     def _ended(self, task: Task, error: BaseException) -> None:
-        """A task has returned, which is a StopIteration, or has raised something."""
+        """Report to trio that a task returned (StopIteration) or raised."""
         final: outcome.Outcome[object]
         if isinstance(error, StopIteration):
             final = outcome.Value(error.value)
@@ -281,7 +281,7 @@ class Engine:
         self._runner.task_exited(task, final)
 
     def _answer(self, task: Task, message: object) -> None:
-        """Do what a task asks of its event loop, and what is to be done if it was cancelled."""
+        """Handle the message that a task yielded to the event loop, including a pending cancellation."""
         runner = self._runner
         if type(message) is WaitTaskRescheduled:
             task._cancel_points += 1
@@ -307,11 +307,11 @@ class Engine:
         raise LivelockError(f"{busy}: a sleep or a message must come between")
 
     def equip(self, hooks: Mapping[RunVar[Any], Any]) -> None:
-        """Set variables of this run."""
+        """Set trio run variables for this host."""
         self._runner._locals.update(hooks)
 
     def next_deadline(self) -> float:
-        """When the next slice is due, in the host's seconds: at once, at a deadline, or when it was idle for long enough."""
+        """Return when the next slice is due by the host's clock, or `-inf` if a task is runnable now."""
         runner = self._runner
         if not self.started or runner.runq:
             return -inf
@@ -319,9 +319,9 @@ class Engine:
         return min(deadline, self._idle_at) if runner.waiting_for_idle else deadline
 
     def reschedule(self, task: Task, value: outcome.Outcome[object] | Given) -> None:
-        """Make a parked task of this host runnable: `Runner.reschedule`, without what is for guest mode."""
+        """Make a waiting task runnable, like `Runner.reschedule` without guest mode."""
         task._next_send_fn = task.coro.send
-        task._next_send = value  # type: ignore[assignment]  # what is unwrapped in the end
+        task._next_send = value  # type: ignore[assignment]  # `Given` also has `unwrap`
         task._abort_func = None
         task.custom_sleep_data = None
         runner = self._runner
@@ -330,31 +330,31 @@ class Engine:
             runner.instruments.call("task_scheduled", task)
 
     def bell(self, seconds: float, ring: Callable[[], None]) -> Bell:
-        """Have something done when so many seconds of this host have passed."""
+        """Return a timer that calls `ring` after `seconds` by the host's clock."""
         return Bell(self._runner, seconds, ring)
 
     def awaited(self) -> Awaited:
-        """Something for a task of this host to wait for."""
+        """Return a reusable object on which a task of this host can wait with a timeout."""
         return Awaited(self._runner, self.reschedule)
 
     def alone(self, trap: TaskTrap) -> bool:
-        """From within a slice of this host: true if no other task of it is runnable, so that to yield would change nothing."""
+        """Return True if no other task is runnable, so that yielding would change nothing.  Call this during the host's slice."""
         return not (trap.batch or self._runner.runq or self.halted)
 
     def suspend(self, trap: TaskTrap) -> None:
-        """Stop for now, from within a slice of this host: the other runnable tasks wait for the next slice."""
+        """End the host's current slice early.  The other runnable tasks wait for the next slice."""
         self._runner.runq.extend(reversed(trap.batch))
         trap.batch.clear()
         self.halted = True
 
     def poison(self, trap: TaskTrap) -> None:
-        """Stop for ever, from within a slice of this host: no other task of it will run."""
+        """End the host's current slice and never run its tasks again."""
         self.halted = self.poisoned = True
         trap.batch.clear()
         self._runner.runq.clear()
 
     def error(self) -> BaseException | None:
-        """What the main task raised, if it ended by raising."""
+        """Return the exception that ended the main task, or None."""
         result = self._runner.main_task_outcome
         return result.error if isinstance(result, outcome.Error) else None
 
@@ -363,14 +363,14 @@ class Engine:
         return sorted(self._runner.tasks, key=lambda task: task._counter)
 
     def where(self) -> str:
-        """`file:line in function` of the innermost frame of the host's busiest task, for messages about hosts that spin."""
+        """Return `file:line in function` for the host's busiest task, to report a livelock or flood."""
         tasks = sorted(self._runner.tasks, key=lambda task: (task._schedule_points, task._counter))
         return innermost(tasks[-1].coro) if tasks else "nowhere"
 
     def bury(self) -> None:
-        """Free the frames.
+        """Free the frames of the host's tasks.
 
-        Clean-up code in them runs now: before, every handle that it could reach must have been fenced, and what it warns of silenced.
+        This runs their cleanup code, so the caller must first fence all handles and silence warnings.
         """
         context = host_threads.context
         saved = dict(context)
@@ -381,11 +381,11 @@ class Engine:
             self._close_tasks()
         finally:
             context.clear()
-            if saved.get("runner") is not self._runner:  # else its last task would live on
+            if saved.get("runner") is not self._runner:  # restoring this runner would keep its last task alive
                 context.update(saved)
 
     def _close_tasks(self) -> None:
-        # Clean-up code that calls trio finds it there; what it awaits never comes.
+        # Cleanup code may call trio, but its awaits never complete.
         runner = GLOBAL_RUN_CONTEXT.runner = self._runner
         closed: list[Task] = []
         while runner.tasks:
@@ -394,7 +394,7 @@ class Engine:
             closed += tasks
             for task in tasks:
                 _disown(task)
-                if task is runner.init_task:  # all of it is trio's, which would close its nurseries one after the other
+                if task is runner.init_task:  # trio's own code, which would close its nurseries one by one
                     for part in chain(task.coro):
                         abandon(part)
                     continue
@@ -402,7 +402,7 @@ class Engine:
                 _end(task.coro)
         for task in closed:
             _disown(task)
-            GLOBAL_PARKING_LOT_BREAKER.pop(task, None)  # where trio keeps it while it holds a lock
+            GLOBAL_PARKING_LOT_BREAKER.pop(task, None)  # trio keeps a task here while it holds a lock
             _unlink(task)
         runner.runq.clear()
         runner.asyncgens.alive.clear()
@@ -412,14 +412,14 @@ class Engine:
 
 
 def _disown(task: Task) -> None:
-    """Nurseries assert, when they are freed, that they have no children; those that are cancelled already do not tell them so again."""
+    """Empty a task's nurseries, which assert that when they are freed.  Mark them as cancelled, so that they do not cancel again."""
     for nursery in task.child_nurseries:
         nursery._children.clear()
         nursery.cancel_scope._cancel_called = True
 
 
 def _unlink(task: Task) -> None:
-    """Undo what makes a ring of a task, its nurseries and its cancel scopes: they are freed at once then, and not by a collection."""
+    """Break the cycles between a task, its nurseries and its cancel scopes, so that they are freed without a collection."""
     status: _run.CancelStatus | None = task._cancel_status
     while status is not None:
         status._tasks.clear()
@@ -427,16 +427,16 @@ def _unlink(task: Task) -> None:
         status._scope._cancel_status = None
         status = status._parent
     for nursery in task._child_nurseries:
-        nursery._parent_task = None  # type: ignore[assignment]  # nobody asks a dead one
+        nursery._parent_task = None  # type: ignore[assignment]  # never read again
     task._child_nurseries.clear()
     task._parent_nursery = task._abort_func = None
 
 
 def _end(coroutine: object) -> None:
-    """Close what is suspended, from the innermost frame outwards, each by itself: no frame sees what another raises.
+    """Close a suspended coroutine chain from the innermost frame outwards, so that no frame sees another's exception.
 
-    Clean-up code may raise, even SystemExit, which is no matter; it may await something, or catch all and go on, so it is closed
-    again, and soon broken off.
+    Exceptions from cleanup code are ignored.  Code that awaits or swallows GeneratorExit is closed again, and interrupted from the fourth
+    try on.
     """
     for attempt in range(50):
         closed = True
@@ -448,11 +448,11 @@ def _end(coroutine: object) -> None:
                     frame.close()
             except RuntimeError as error:
                 closed = closed and "ignored GeneratorExit" not in str(error)
-            except BaseException:  # noqa: BLE001, S110  # the program is dead; nobody is left to tell
+            except BaseException:  # noqa: BLE001, S110  # the program is dead
                 pass
         if closed:
             return
-    # What will not end is never freed: freeing would close it once more, at a moment when its loops may have no way out.
+    # Leak a coroutine that refuses to close.  Freeing it would resume it when nothing can interrupt its loops.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
 
 
@@ -467,7 +467,7 @@ class _Generators:
         self._owners: dict[int, weakref.ref[HostClock]] = {}
 
     def firstiter(self, generator: AsyncGenerator[object, object]) -> None:
-        """A generator belongs to the host in whose slice it is first iterated."""
+        """Assign a generator to the host that first iterates it."""
         runner = GLOBAL_RUN_CONTEXT.runner
         clock = runner.clock
         assert isinstance(clock, HostClock)
@@ -479,7 +479,7 @@ class _Generators:
             begin(generator)
 
     def finalizer(self, generator: AsyncGenerator[object, object]) -> None:
-        """A generator was dropped unfinished: its host closes it, unless that is dead."""
+        """Let the owning host close a dropped generator, unless the host is dead."""
         owner = self._owners.pop(id(generator), None)
         clock = owner() if owner is not None else None
         end = clock.hooks[1] if clock is not None and clock.hooks is not None else None
@@ -488,10 +488,10 @@ class _Generators:
 
     @staticmethod
     def _hooks_of(runner: _run.Runner) -> tuple[_Hook | None, _Hook | None]:
-        """The hooks that trio would install."""
+        """Return the hooks that trio would install for `runner`."""
         ours = sys.get_asyncgen_hooks()
         runner.asyncgens.install_hooks(runner)
-        # As a plain tuple: what `sys` returns is hidden from the garbage collector, and this is part of a cycle.
+        # Use a plain tuple.  This is part of a cycle, and the collector does not track the object that `sys` returns.
         hooks = (*sys.get_asyncgen_hooks(),)
         sys.set_asyncgen_hooks(*ours)
         return hooks
@@ -501,9 +501,9 @@ _generators = _Generators()
 
 
 class driving:  # noqa: N801  # a context manager, read as a verb
-    """While entered, trio's global state belongs to the simulation; afterwards it is as before.
+    """A context manager that replaces trio's global state with the simulation's, and restores it on exit.
 
-    Nests, so a world may be stepped from a host of another world.
+    It nests, so a world can be stepped from a host of another world.
     """
 
     __slots__ = ("_saved", "_trap")

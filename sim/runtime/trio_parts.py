@@ -1,4 +1,4 @@
-"""What a trio run is made of here instead of what it is made of elsewhere: no descriptors, no signals, no memory addresses."""
+"""Replacements for parts of trio's runner that depend on descriptors, signals or memory addresses, and faster timers."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 
 ENDLESS = nextafter(inf, 0.0)
-"""Seconds: so many that nobody ever waits for their end."""
+"""The largest finite number of seconds, which means no timeout."""
 
 
 class NoIO:
-    """An I/O manager without I/O: what can be waited for are simulated sockets, which do the waiting themselves."""
+    """An I/O manager that delegates waiting to simulated sockets and rejects real descriptors."""
 
     def wait_readable(self, what: object) -> Awaitable[object]:
         """Wait until a simulated socket has something to read."""
@@ -49,7 +49,7 @@ class NoIO:
         return self._waiting(what)("write")
 
     def notify_closing(self, what: object) -> None:
-        """A socket is about to be closed."""
+        """Fail the tasks that wait for a socket which is about to be closed."""
         interrupt = getattr(what, "interrupt", None)
         if interrupt is not None:
             interrupt()
@@ -62,25 +62,25 @@ class NoIO:
         raise RuntimeError(f"{name}: a simulated host has no real descriptors; it has sockets of trio, host.send, host.receive, host.disk")
 
     def __getattr__(self, name: str) -> object:
-        """Whatever trio's public functions ask an I/O manager for."""
+        """Reject every other operation of an I/O manager."""
         return self._none(name)
 
     def statistics(self) -> object:
-        """For `trio.lowlevel.current_statistics`."""
+        """Return empty statistics for `trio.lowlevel.current_statistics`."""
         return SimpleNamespace(backend="simulated", tasks_waiting_read=0, tasks_waiting_write=0)
 
     def process_events(self, events: object) -> None:
-        """There are none."""
+        """Do nothing, because there are no I/O events."""
 
     def force_wakeup(self) -> None:
-        """Nobody sleeps."""
+        """Do nothing, because the loop never sleeps."""
 
     def close(self) -> None:
-        """Nothing was opened."""
+        """Do nothing, because nothing was opened."""
 
 
 class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
-    """trio's instruments in a plain dictionary: the loop asks ten times per tick whether there are any."""
+    """trio's instruments in a plain dictionary, which is faster for the ten checks in each tick."""
 
     add_instrument = Instruments.add_instrument
     remove_instrument = Instruments.remove_instrument
@@ -88,36 +88,35 @@ class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
 
 
 class IdleTasks(dict[tuple[float, int], Task]):
-    """Tasks in `trio.testing.wait_all_tasks_blocked`, by (seconds, memory address), which hardly any host ever has.
+    """The tasks in `trio.testing.wait_all_tasks_blocked`, by (seconds, address).
 
-    trio keeps them in a `SortedDict`, which takes a hundred times as long to make.  Those that wait for as long end in the order in which
-    they began to.
+    trio uses a `SortedDict`, which is a hundred times slower to create.  Here ties are broken by insertion order, not by address.
     """
 
-    def keys(self) -> list[tuple[float, int]]:  # type: ignore[override]  # trio asks for the first by its place
-        """Those that wait for the shortest time come first."""
+    def keys(self) -> list[tuple[float, int]]:  # type: ignore[override]  # trio indexes the result
+        """Return the keys, shortest wait first."""
         return sorted(self, key=itemgetter(0))
 
     def peekitem(self, place: int) -> tuple[tuple[float, int], Task]:
-        """The one at this place among them."""
+        """Return the item at this position in sorted order."""
         key = self.keys()[place]
         return key, self[key]
 
 
 class NoKI(KIManager):
-    """Control-C belongs to whoever drives the world, never to a host."""
+    """A manager that ignores Ctrl-C, which goes to the code that drives the world."""
 
     def install(self, deliver_cb: object, restrict_keyboard_interrupt_to_checkpoints: bool) -> None:
-        """Not for hosts."""
+        """Do not install a signal handler."""
 
     def close(self) -> None:
-        """Nothing was opened."""
+        """Do nothing, because nothing was installed."""
 
 
 class HostRunner(Runner):
-    """trio's runner, but the task that runs what `run_sync_soon` is given begins when it is given something: hardly any program does.
+    """trio's runner, except that the `run_sync_soon` task starts only on first use.  Few programs need it.
 
-    `postponed` is called instead of beginning it, with as many tasks as would run together then.
+    When the start is postponed, `postponed` is called with the number of tasks that would have been runnable.
     """
 
     __slots__ = ("postponed",)
@@ -125,7 +124,7 @@ class HostRunner(Runner):
     postponed: Callable[[int], None]
 
     def spawn_impl(self, async_fn: Any, args: Any, nursery: Any, name: object, **more: Any) -> Any:
-        """As trio's, except for that task."""
+        """Spawn a task like trio, but postpone the `run_sync_soon` task."""
         if name == _ENTRY_QUEUE:
             wakeup: Any = self.entry_queue.wakeup
             if not wakeup.rung:
@@ -136,25 +135,25 @@ class HostRunner(Runner):
 
 
 class HostGenerators(AsyncGenerators):
-    """trio's async generators.  They end when the program has, and until then `run_sync_soon` works."""
+    """trio's async generator support, adapted to the postponed `run_sync_soon` task and to shared hooks."""
 
     __slots__ = ()
 
     async def finalize_remaining(self, runner: Runner) -> None:
-        """End them."""
+        """Start the `run_sync_soon` task if it was postponed, then finalize the remaining generators."""
         wakeup: Any = runner.entry_queue.wakeup
         wakeup.begin_postponed()
         await AsyncGenerators.finalize_remaining(self, runner)
 
     def close(self) -> None:
-        """The program has ended.  The hooks stay, since they serve all hosts: see `_Generators` in `trio_driver.py`."""
+        """Leave the hooks installed, because all hosts share them.  See `_Generators` in `trio_driver.py`."""
 
 
 _ENTRY_QUEUE = "<TrioToken.run_sync_soon task>"
 
 
 class ParkedWakeup:
-    """Stands in for the socket pair by which other threads wake a trio loop: here it wakes the entry-queue task directly."""
+    """A replacement for trio's wakeup socket pair, which wakes the entry-queue task directly."""
 
     runner: Runner
 
@@ -162,7 +161,7 @@ class ParkedWakeup:
         self.parked: Task | None = None
         self.rung = False
         self.begin: Callable[[], Task] | None = None
-        """Begins the task, if it was postponed."""
+        """A callable that starts the entry-queue task, if it was postponed."""
 
     async def wait_woken(self) -> None:
         """Wait until the entry queue has something in it."""
@@ -185,36 +184,36 @@ class ParkedWakeup:
             self.rung = True
 
     def begin_postponed(self) -> bool:
-        """Begin the entry-queue task, if that was postponed."""
+        """Start the entry-queue task if it was postponed, and return whether it was."""
         if self.begin is None:
             return False
         task, self.begin = self.begin(), None
         assert self.runner.main_task is not None
-        task._counter = self.runner.main_task._counter + 0.5  # type: ignore[assignment]  # its age, had it begun with the program
+        task._counter = self.runner.main_task._counter + 0.5  # type: ignore[assignment]  # the age that it would have had
         return True
 
     def wakeup_on_signals(self) -> None:
-        """No signals come."""
+        """Do nothing, because hosts get no real signals."""
 
     def close(self) -> None:
-        """Nothing was opened."""
+        """Do nothing, because nothing was opened."""
 
 
 class HostThreads:
-    """Takes the place of trio's cache of threads; see `sim/interpose/threads.py`."""
+    """A replacement for trio's thread cache.  See `sim/interpose/threads.py`."""
 
-    _idle_workers: ClassVar[dict[object, object]] = {}  # which trio forgets in a process that was forked
+    _idle_workers: ClassVar[dict[object, object]] = {}  # trio clears this after a fork
     thread = 0
     """The thread that drives a world."""
 
     def __init__(self) -> None:
         self.context: dict[str, Any] = {}
-        """Which runner and task are current there: what trio's `GLOBAL_RUN_CONTEXT` holds, which takes several times as long to ask."""
+        """The driving thread's `GLOBAL_RUN_CONTEXT` as a dictionary, which is several times faster to read."""
 
     def start_thread_soon(
         self, call: Callable[[], object], deliver: Callable[[outcome.Outcome[object]], object], name: str | None = None
     ) -> None:
-        """Do it now, as far as it goes, and tell whoever waits."""
+        """Run `call` until it blocks or returns, and pass its outcome to `deliver` when it finishes."""
         machine = running.machine()
         if machine is None and get_ident() != self.thread:
             _usual_threads.start_thread_soon(call, deliver, name)  # another thread runs trio, too
@@ -226,7 +225,7 @@ class HostThreads:
 
 
 def _only_files(frame: FrameType | None) -> bool:
-    """Whether it is trio that asks for a thread, for a file or a path: a simulated disk makes nobody wait, so none is needed."""
+    """Return True if the thread is for one of trio's file or path operations.  Those run inline on a simulated disk."""
     while frame is not None and frame.f_code.co_filename == _THREADS_FILE:
         frame = frame.f_back
     return frame is not None and frame.f_code.co_filename in _FILE_FILES
@@ -240,7 +239,7 @@ host_threads = HostThreads()
 
 
 class _Answer:
-    """Where a thread waits for what the event loop answers: the two methods of a queue that trio uses."""
+    """A one-item queue on which a host thread waits for the event loop's reply."""
 
     def __init__(self, thread: threads.HostThread) -> None:
         self._thread = thread
@@ -248,19 +247,19 @@ class _Answer:
         self._answer: outcome.Outcome[Any] | None = None
 
     def put_nowait(self, answer: outcome.Outcome[Any]) -> None:
-        """The event loop has done it."""
+        """Store the reply and wake the thread."""
         self._answer = answer
         self._there.set()
 
     def get(self) -> outcome.Outcome[Any]:
-        """Wait for it."""
+        """Wait for the reply and return it."""
         self._thread.wait(self._there.wait)
         assert self._answer is not None
         return self._answer
 
 
 def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], function: Any, args: Any, token: Any) -> Any:
-    """What `trio.from_thread` does, for a thread of a host."""
+    """Run `function` in the event loop on behalf of a host thread, as `trio.from_thread` does."""
     message = kind(function, args)
     thread = threads.current()
     if thread is not None:
@@ -269,20 +268,20 @@ def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], funct
 
 
 def from_thread_run(_machine: object, afn: Any, *args: Any, trio_token: Any = None) -> Any:
-    """As `trio.from_thread.run`."""
+    """Replace `trio.from_thread.run` for hosts."""
     return ask_from_thread(_threads.Run, afn, args, trio_token)
 
 
 def from_thread_run_sync(_machine: object, fn: Any, *args: Any, trio_token: Any = None) -> Any:
-    """As `trio.from_thread.run_sync`."""
+    """Replace `trio.from_thread.run_sync` for hosts."""
     return ask_from_thread(_threads.RunSync, fn, args, trio_token)
 
 
 class OrderedDeadlines(Deadlines):
-    """trio's deadlines, but ties are broken by order of arrival and not by memory address, and there are timers besides cancel scopes.
+    """trio's deadline heap, with ties broken by insertion order instead of by address.  It holds timers as well as cancel scopes.
 
-    A timer's entry stays when it is silenced, and when it is set for later: it is brought up to date once it is the first.  So most
-    operations, which end long before their time is up, cost the heap nothing.
+    A timer's heap entry is updated lazily, when it reaches the top.  Most operations finish long before their timeout and never touch the
+    heap.
     """
 
     __slots__ = ("_arrival",)
@@ -292,12 +291,12 @@ class OrderedDeadlines(Deadlines):
         self._arrival = count()
 
     def add(self, deadline: float, cancel_scope: trio.CancelScope) -> None:
-        """As trio's, with another tie-breaker."""
+        """Add the deadline of a cancel scope."""
         heappush(self._heap, (deadline, next(self._arrival), cancel_scope))
         self._active += 1
 
     def set(self, timer: Timer, deadline: float) -> None:
-        """Let a timer ring then, and no more at another time."""
+        """Set a timer's deadline, replacing its previous one."""
         timer.deadline, timer.arrival = deadline, next(self._arrival)
         entry = timer.entry
         if entry is None or deadline < entry[0]:
@@ -306,7 +305,7 @@ class OrderedDeadlines(Deadlines):
             heappush(self._heap, entry)  # type: ignore[misc]  # trio has only scopes there
 
     def next_deadline(self) -> float:
-        """The next one there is; drops entries that are out of date."""
+        """Return the earliest deadline, dropping stale entries."""
         heap: list[tuple[float, int, Any]] = self._heap
         while heap:
             entry = heap[0]
@@ -329,9 +328,9 @@ class OrderedDeadlines(Deadlines):
         return inf
 
     def expire(self, now: float) -> bool:
-        """Cancel scopes whose time is up, and let timers ring; True if there were any."""
+        """Cancel the scopes and fire the timers that are due.  Return True if there were any."""
         expired = False
-        # The first entry may be out of date, but nothing is due before it: mostly that is all there is to know.
+        # The top entry may be stale, but it is a lower bound, so the cheap test usually suffices.
         while self._heap and self._heap[0][0] <= now and self.next_deadline() <= now:
             expired = True
             what: Any = heappop(self._heap)[2]
@@ -340,13 +339,13 @@ class OrderedDeadlines(Deadlines):
                 self._active -= 1
                 what.ring()
             else:
-                what._cancel(CancelReason(source="deadline"))  # which tells `remove`
+                what._cancel(CancelReason(source="deadline"))  # this calls `remove`
         if len(self._heap) > self._active * 2 + DEADLINE_HEAP_MIN_PRUNE_THRESHOLD:
             self._prune()
         return expired
 
     def _prune(self) -> None:
-        """Drop all entries that are out of date; trio's would take timers for such."""
+        """Drop all stale entries.  trio's version would drop the timers too."""
         kept: dict[int, tuple[float, int, Any]] = {}
         for entry in self._heap:
             deadline, _, what = entry
@@ -357,9 +356,9 @@ class OrderedDeadlines(Deadlines):
 
 
 class Timer:
-    """Something of a host that rings at a deadline unless it is silenced before, again and again: see `OrderedDeadlines`.
+    """The base class of reusable timers.  See `OrderedDeadlines`.
 
-    `deadline` is when it rings, and `arrival` its place among those that do at the same moment; `entry` is what stands for it in the heap.
+    `deadline` is when the timer fires, `arrival` breaks ties, and `entry` is its current heap entry.
     """
 
     __slots__ = ("arrival", "deadline", "entry")
@@ -370,18 +369,18 @@ class Timer:
         self.entry: tuple[float, int, Timer] | None = None
 
     def silence(self) -> None:
-        """It is not to ring any more."""
+        """Cancel the timer."""
         self.deadline = inf
 
     def ring(self) -> None:
-        """The deadline has passed."""
+        """Handle the expiry of the timer."""
         raise NotImplementedError
 
 
 class Bell(Timer):
-    """A deadline of one wait: what a cancel scope around it would be, at a quarter of the cost.
+    """A one-shot timer with a callback, at a quarter of the cost of a cancel scope.
 
-    It stands among the deadlines of a host as a scope does, so it rings at the same moment, and in the same order.
+    It shares the heap with cancel scopes, so it fires at the same time and in the same order as a scope would.
     """
 
     __slots__ = ("ring",)
@@ -393,7 +392,7 @@ class Bell(Timer):
 
 
 class Nap(Timer):
-    """The end of a task's sleep, for which trio has a cancel scope and an exception."""
+    """An awaitable timer that implements sleeping without trio's cancel scope and exception."""
 
     __slots__ = ("_runner", "_task")
 
@@ -410,32 +409,32 @@ class Nap(Timer):
             raise RuntimeError("a task that sleeps was rescheduled by somebody else")
 
     def ring(self) -> None:
-        """It is time."""
+        """Wake the sleeping task."""
         assert self._task is not None
         self._runner.reschedule(self._task, _WOKEN)  # type: ignore[arg-type]  # it is unwrapped
 
     def _leave(self, _: object) -> Abort:
-        """The task is cancelled."""
+        """Stop the timer because the task was cancelled."""
         self._task = None
         self.silence()
         return Abort.SUCCEEDED
 
 
 async def sleep_until(_machine: object, real: Callable[[float], Awaitable[None]], deadline: float) -> None:
-    """As `trio.sleep_until`, and what `trio.sleep` does: it ends at the same moment, in the same order, and takes a third of the time."""
+    """Replace `trio.sleep_until` with a version that wakes at the same time and in the same order, at a third of the cost."""
     if not trio.current_time() < deadline < inf:
         await real(deadline)
         return
     task: Task = GLOBAL_RUN_CONTEXT.task
     await Nap(deadline)
-    if task._cancel_status.effectively_cancelled:  # at the very moment at which it would have ended
+    if task._cancel_status.effectively_cancelled:  # cancelled at the instant of waking
         await trio.lowlevel.checkpoint_if_cancelled()
 
 
 class Awaited(Timer):
-    """Something that one task at a time waits for, one thing after the other: each time `within`, `await`, `silence`.
+    """A reusable wait with a timeout, for one task at a time.  Each use is `within`, `await`, `silence`.
 
-    It is what `Bell` and `Parking` are together, without anything that would have to be made anew for each wait.
+    It combines `Bell` and `Parking` without allocating objects for each wait.
     """
 
     __slots__ = ("_clock", "_deadlines", "_message", "_reschedule", "_task")
@@ -449,10 +448,10 @@ class Awaited(Timer):
         self._task: Task | None = None
 
     def within(self, seconds: float) -> None:
-        """So long from now the wait ends with `trio.TooSlowError`, unless `silence` is called before; never after `ENDLESS` seconds."""
+        """Make the wait raise `trio.TooSlowError` after `seconds`, unless `silence` is called first.  `ENDLESS` sets no timeout."""
         if seconds < ENDLESS:
             clock = self._clock
-            self._deadlines.set(self, clock.world.now + clock.clock.ahead + seconds)  # `current_time`, which costs a call
+            self._deadlines.set(self, clock.world.now + clock.clock.ahead + seconds)  # `current_time`, inlined
 
     def __await__(self) -> Generator[object, Any, Any]:
         self._task = host_threads.context["task"]
@@ -460,27 +459,27 @@ class Awaited(Timer):
         return given.value if type(given) is Given else given.unwrap()
 
     def give(self, value: Given | outcome.Error) -> bool:
-        """Let the task go on with a value, or an error.  False if none waits."""
+        """Resume the waiting task with a value or an error.  Return False if no task is waiting."""
         task, self._task = self._task, None
         if task is not None:
             self._reschedule(task, value)
         return task is not None
 
     def ring(self) -> None:
-        """It takes too long."""
+        """Fail the wait with `trio.TooSlowError`."""
         self.give(outcome.Error(trio.TooSlowError()))
 
     def _leave(self, _: object) -> Abort:
-        """The task is cancelled."""
+        """Forget the task because it was cancelled."""
         self._task = None
         return Abort.SUCCEEDED
 
 
 class TimeLimit(Timer):
-    """`trio.fail_after` for what one task does one after the other: `with limit(seconds):`.
+    """A reusable `trio.fail_after` for the consecutive operations of one task: `with limit(seconds):`.
 
-    All share one cancel scope, until one of them raises or takes too long: a scope of its own costs a sixth of a short operation.  It knows
-    its deadline, for `trio.current_effective_deadline`, but it is this that cancels it.
+    The operations share one cancel scope until one raises or times out, because a new scope costs a sixth of a short operation.  The scope
+    has the deadline for `trio.current_effective_deadline`, but this timer cancels it.
     """
 
     __slots__ = ("_clock", "_deadlines", "_scope", "_seconds")
@@ -519,7 +518,7 @@ class TimeLimit(Timer):
             raise trio.TooSlowError
 
     def ring(self) -> None:
-        """It takes too long."""
+        """Cancel the current operation."""
         assert self._scope is not None
         self._scope._cancel(CancelReason(source="deadline"))
 
@@ -530,12 +529,12 @@ def _deadlines(runner: Runner) -> OrderedDeadlines:
 
 
 class Given(msgspec.Struct):
-    """A value for a task that is made runnable: what `outcome.Value` is, without a guard against being unwrapped twice."""
+    """A cheaper `outcome.Value` for resuming a task, without the check against unwrapping twice."""
 
     value: object
 
     def unwrap(self) -> object:
-        """The value."""
+        """Return the value."""
         return self.value
 
 
@@ -543,9 +542,10 @@ _WOKEN = Given(None)
 
 
 class Parking:
-    """A place where one task at a time waits to be rescheduled: `wait_task_rescheduled`, with one message for all waits.
+    """A reusable `wait_task_rescheduled` for one task at a time.
 
-    `task` is the one that waits; whoever reschedules it sets it to None.  What is given as `abort` answers to its cancellation instead.
+    `task` is the waiting task, and the code that reschedules it must set it to None.  `abort` replaces the default handling of
+    cancellation.
     """
 
     __slots__ = ("_message", "task")
@@ -555,7 +555,7 @@ class Parking:
         self.task: Task | None = None
 
     def _leave(self, _: object) -> Abort:
-        """The task is cancelled."""
+        """Forget the task because it was cancelled."""
         self.task = None
         return Abort.SUCCEEDED
 
@@ -566,4 +566,4 @@ class Parking:
 
 
 SLEEPING = ((_timeouts, "sleep_until", sleep_until), (trio, "sleep_until", sleep_until))
-"""What is replaced for hosts, by (module, name, function).  `trio.sleep` calls the first."""
+"""The replaced functions, as (module, name, replacement).  `trio.sleep` calls the first."""

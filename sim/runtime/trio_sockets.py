@@ -1,8 +1,7 @@
-"""trio's sockets over those of a simulated kernel.
+"""trio sockets on top of simulated ones.
 
-Of `trio.socket` all that can be is used as it is: resolving addresses, connecting, the stream and listener layers, TLS.  What trio does
-by calling methods of `_socket.socket` on a descriptor is done here on a `SimSocket`.  With `trio_driver.py` this is the only module
-that uses private names of trio.
+Most of `trio.socket` runs unchanged, including connecting, streams, listeners and TLS.  Where trio would call a method of a real socket,
+this module calls the same method of a `SimSocket`.  It uses private names of trio (see `trio_driver.py`).
 """
 
 from __future__ import annotations
@@ -30,21 +29,21 @@ _NONBLOCK, _CLOEXEC = int(getattr(stdlib, "SOCK_NONBLOCK", 0)), int(getattr(stdl
 __all__ = ["MODULES", "TrioSocket", "hooks", "make"]
 
 MODULES = (trio.socket, trio_socket)
-"""Where trio keeps `from_stdlib_socket`: it makes its own sockets of a program's."""
+"""The modules that expose `from_stdlib_socket`, which wraps a standard socket for trio."""
 
 
 _REAL_SOCKET = stdlib.socket
-_with_its_type_asked = _SocketType.__init__
+_original_init = _SocketType.__init__
 
 
-@wraps(_with_its_type_asked)
+@wraps(_original_init)
 def _wrap_socket(self: Any, sock: Any) -> None:
-    """Trio takes only what is a `socket.socket` itself, and that name stands for another class while a world is driven.
+    """Let trio accept real sockets while `socket.socket` is replaced.
 
-    Other threads, with an event loop of their own, go on meanwhile, and their sockets are real ones.
+    trio checks the exact type, and other threads may run their own event loops with real sockets during a simulation.
     """
     if type(sock) is not _REAL_SOCKET:
-        _with_its_type_asked(self, sock)
+        _original_init(self, sock)
         return
     self._sock = sock
     self._did_shutdown_SHUT_WR = False
@@ -67,7 +66,7 @@ class TrioSocket(_SocketType):
         sock.awaited = True
 
     async def _nonblocking_helper(self, wait_fn: Callable[..., Awaitable[None]], fn: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """As trio's own, with the simulated socket's method of the same name."""
+        """Run a socket operation like trio, using the simulated socket's method of the same name."""
         sock = self._sock
         operation = getattr(sock, fn.__name__)
         await checkpoint_if_cancelled()
@@ -100,8 +99,8 @@ class TrioSocket(_SocketType):
             data = sock.receive_now(buflen, flags)
         return data
 
-    async def send(self, data: Any, flags: int = 0, /) -> int:  # noqa: ARG002  # no flag of Linux changes anything here
-        """Send as much as there is room for, at least something."""
+    async def send(self, data: Any, flags: int = 0, /) -> int:  # noqa: ARG002  # the flags have no effect here
+        """Send at least one byte, waiting for buffer space if necessary.  Return the number of bytes."""
         sock = self._sock
         await checkpoint_if_cancelled()
         sent = sock.send_now(data)
@@ -114,7 +113,7 @@ class TrioSocket(_SocketType):
         return sent
 
     async def accept(self) -> tuple[TrioSocket, Any]:
-        """The next connection."""
+        """Wait for the next connection, and return it with the peer's address."""
         sock, address = await self._nonblocking_helper(trio.lowlevel.wait_readable, SimSocket.accept)
         return TrioSocket(sock), address
 
@@ -123,7 +122,7 @@ class TrioSocket(_SocketType):
         return self._sock.readable
 
     def close(self) -> None:
-        """Close the socket, and wake whoever waits for it."""
+        """Close the socket and wake the tasks that wait for it."""
         if self._sock.fileno() != -1:
             self._sock.interrupt()
             self._sock.close()
@@ -155,10 +154,10 @@ class _Resolver(trio.abc.HostnameResolver):
 
 
 def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # noqa: A002
-    """A socket of a machine.
+    """Create a socket on `machine`.
 
     Raises:
-        OSError: of a kind that simulated hosts do not have.
+        OSError: The family or type is not supported.
     """
     blocking, type = not type & _NONBLOCK, type & ~(_NONBLOCK | _CLOEXEC)  # noqa: A001
     if family not in (stdlib.AF_INET, stdlib.AF_INET6) or type not in (stdlib.SOCK_STREAM, stdlib.SOCK_DGRAM):
@@ -171,5 +170,5 @@ def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # 
 
 
 def hooks(machine: Machine) -> Mapping[Any, Any]:
-    """What a trio run of a machine is given: its own socket factory and resolver, trio's two hooks."""
+    """Return the trio run variables that install a machine's socket factory and resolver."""
     return {_socket_factory: _Factory(machine), _resolver: _Resolver(machine)}

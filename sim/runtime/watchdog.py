@@ -1,14 +1,12 @@
-"""The watchdog: breaks off a host that never yields.
+"""The watchdog, which interrupts a host that never yields.
 
-`while True: pass` in node code would hang the run for ever; no virtual time passes, so no virtual time-out can end it.  A daemon
-thread looks, while some world is being driven, whether that world's slice has been the same one for several seconds of real time,
-and if so raises an exception *in the driving thread*, at whatever bytecode it is executing; again and again until the slice is
-over, since node code may catch it.  Unlike an interval timer this needs no signal handler, which belongs to the user, and works
-from any thread.
+A busy loop in a host's code lets no virtual time pass, so no virtual timeout can end it.  A daemon thread checks whether a world has been
+in the same slice for too much real time.  If so, it raises an asynchronous exception in the driving thread, repeatedly, because the host
+may catch it.  Unlike an interval timer, this needs no signal handler and works in any thread.
 
-It cannot break off a single call into C that does not return, nor an endless loop within a `try` that catches everything within
-an endless loop.  Its verdict depends on the machine's speed, says so, and is the only thing about a run that does; the limit is
-generous (10 s by default, `KILLPOINT_WATCHDOG` in seconds, 0 to switch it off).  Time in a debugger does not count.
+The watchdog cannot interrupt a C call that never returns, or nested endless loops that catch every exception.  Its verdict is the only part
+of a run that depends on the machine's speed.  The limit is 10 s by default.  `KILLPOINT_WATCHDOG` sets it in seconds, and 0 disables it.
+Time in a debugger does not count.
 """
 
 from __future__ import annotations
@@ -37,7 +35,7 @@ _raise_in = ctypes.pythonapi.PyThreadState_SetAsyncExc
 _raise_in.argtypes = (ctypes.c_ulong, ctypes.py_object)
 
 INSIST = 0.02
-"""Seconds after which the exception is raised again in a slice that goes on."""
+"""The seconds between repeated exceptions in a slice that keeps running."""
 
 
 class NeverYieldsError(BaseException):
@@ -45,16 +43,16 @@ class NeverYieldsError(BaseException):
 
 
 class Alarm(NamedTuple):
-    """Which host was broken off, and where it was."""
+    """The host that the watchdog interrupted, and its source location."""
 
     machine: Machine
     where: str
 
 
 def break_off(call: Callable[[], None]) -> None:
-    """Call what might never return, such as the clean-up of a program that catches everything, and break it off at once.
+    """Call a function that may never return, and interrupt it at its first loop or call.
 
-    The exception is raised at its first loop or call.  It is set without a step of our own in between.
+    No Python bytecode runs between setting the asynchronous exception and the call.
     """
     thread = threading.get_ident()
     steps = partial(_raise_in, thread, NeverYieldsError), call
@@ -64,24 +62,24 @@ def break_off(call: Callable[[], None]) -> None:
             deque(map(operator.methodcaller("__call__"), steps), maxlen=0)
         except BaseException as raised:  # noqa: BLE001  # raised again below
             error = raised
-        _use_up()
+        _drain_async_exception()
     if error is not None:
         raise error
 
 
 def break_off_in(thread: int, ended: Callable[[], bool], *, times: int) -> None:
-    """Break off what another thread does, as often as that may take; `ended` waits a moment and says whether it is over."""
+    """Interrupt another thread up to `times` times.  `ended` waits briefly and returns True once the thread has stopped."""
     for _ in range(times):
         _raise_in(thread, NeverYieldsError)
         if ended():
             return
 
 
-def _use_up() -> None:
-    """Let what is set, but not yet raised, be raised here.
+def _drain_async_exception() -> None:
+    """Consume any pending asynchronous exception by letting it be raised here.
 
-    It could be taken back by setting NULL; but CPython then goes on looking for it at every call, and Python 3.11 for ever where it
-    also calls a trace function: coverage or a debugger would hang.
+    Cancelling it with NULL would leave CPython checking for it at every call.  On Python 3.11 that hangs under a trace function, such as
+    coverage or a debugger.
     """
     with contextlib.suppress(NeverYieldsError):
         _raise_in(threading.get_ident(), NeverYieldsError)
@@ -90,7 +88,7 @@ def _use_up() -> None:
 
 
 class _Watch:
-    """One world that is being driven, and for how long its slice has been the same (seconds)."""
+    """One watched world, and the real seconds for which its current slice has run."""
 
     __slots__ = ("alarm", "slices", "stuck", "thread", "world")
 
@@ -102,7 +100,7 @@ class _Watch:
         self.alarm: Alarm | None = None
 
     def look(self, seconds: float, limit: float) -> bool:
-        """Count `seconds` of real time.  Return True if the slice must be broken off now."""
+        """Count `seconds` of real time.  Return True if the slice must be interrupted now."""
         machine, slices = self.world.running, self.world.slices
         if machine is None or slices != self.slices:
             self.slices, self.stuck = slices, 0.0
@@ -111,31 +109,31 @@ class _Watch:
             return False
         self.stuck += seconds
         if self.stuck >= limit:
-            self.alarm = self.alarm or Alarm(machine, _place(self.thread))
+            self.alarm = self.alarm or Alarm(machine, _user_location(self.thread))
         return self.stuck >= limit
 
 
 class Watchdog:
-    """One per process; its thread begins with the first world that is watched."""
+    """The process's watchdog.  Its thread starts when the first world is watched."""
 
     def __init__(self) -> None:
         self.limit = _limit()
         self.alarmed = False
-        """True if some world's slice was broken off and nobody has asked yet."""
+        """True if a slice was interrupted and its alarm has not been claimed."""
         self._lock = threading.Lock()
         self._watches: dict[World, _Watch] = {}
         self._thread: threading.Thread | None = None
         self._never = threading.Event()
 
     def watch(self, world: World) -> None:
-        """The current thread begins to drive this world."""
+        """Start watching a world that the current thread drives."""
         if self.limit <= 0:
             return
         with self._lock:
             self._watches[world] = _Watch(world)
             if self._thread is None or not self._thread.is_alive():  # a forked process has none
                 self._thread = threading.Thread(target=self._patrol, name="killpoint watchdog", daemon=True)
-                with contextlib.suppress(RuntimeError):  # while the interpreter ends, none can begin
+                with contextlib.suppress(RuntimeError):  # no thread can start during interpreter shutdown
                     self._thread.start()
 
     def watches(self, world: World) -> bool:
@@ -144,7 +142,7 @@ class Watchdog:
 
     @contextlib.contextmanager
     def following(self, thread: int) -> Iterator[None]:
-        """While entered, another thread does what the current one is watched for."""
+        """Direct the current thread's interrupts to `thread` inside the block."""
         here = threading.get_ident()
         followed = [watch for watch in self._watches.values() if watch.thread == here]
         for watch in followed:
@@ -156,14 +154,14 @@ class Watchdog:
                 watch.thread = here
 
     def unwatch(self, world: World) -> Alarm | None:
-        """The world is no longer being driven.  The alarm that nobody has asked for, if there is one."""
+        """Stop watching a world.  Return its unclaimed alarm, or None."""
         alarm = self.claim(world)
         with self._lock:
             self._watches.pop(world, None)
         return alarm
 
     def claim(self, world: World) -> Alarm | None:
-        """The alarm of this world's last slice, if there was one; what has not been raised by now never will be."""
+        """Return and clear the alarm of this world's last slice, if any.  No exception for it arrives afterwards."""
         if not self.alarmed:
             return None
         while True:
@@ -173,15 +171,15 @@ class Watchdog:
                     alarm = watch.alarm if watch is not None else None
                     if watch is not None and alarm is not None:
                         watch.slices = -1
-                        _use_up()
+                        _drain_async_exception()
                         watch.alarm = None
                     self.alarmed = any(watch.alarm for watch in self._watches.values())
             except NeverYieldsError:
-                continue  # it was raised just now, here
+                continue  # the pending exception arrived here
             return alarm
 
     def complaint(self) -> str:
-        """What to say of a host that was broken off: the limit, and how to set another."""
+        """Return the error message for an interrupted host."""
         how = "the environment variable KILLPOINT_WATCHDOG sets another limit in seconds, 0 none"
         return f"the host computed for {self.limit:g} s of real time without awaiting anything; {how}"
 
@@ -207,8 +205,8 @@ def _limit() -> float:
         return 10.0
 
 
-def _place(thread: int) -> str:
-    """`file:line in function` of what a thread is executing, skipping the standard library's and trio's frames."""
+def _user_location(thread: int) -> str:
+    """Return `file:line in function` for the innermost user frame of a thread."""
     frame = sys._current_frames().get(thread)
     first = frame
     while frame is not None:

@@ -1,5 +1,5 @@
-"""SQLite on a host's simulated disk: an apsw VFS, with the shared memory that its write-ahead log needs.
+"""SQLite on a host's simulated disk: an apsw VFS, and shared memory for the write-ahead log.
 
-This is real SQLite, all of it: what is simulated is what it stands on.  So a service that keeps its state in SQLite is tortured as it is,
-and the disk model is held honest by a program that was tested for twenty years against real power losses.  Needs the extra `sqlite`.
+SQLite itself is unmodified, so a service that stores its state in SQLite is tested as it is.  SQLite's well-tested crash safety also serves
+as a check of the disk model.  This package needs the `sqlite` extra.
 """

@@ -1,4 +1,4 @@
-"""Opening a database where the program runs: on the simulated disk of a host, or on the real one."""
+"""Open a SQLite database on a host's simulated disk, or on the real disk outside a simulation."""
 
 from __future__ import annotations
 
@@ -15,9 +15,16 @@ __all__ = ["connect"]
 
 
 def connect(path: str, **options: Any) -> apsw.Connection:
-    """An apsw connection; `options` are those of `apsw.Connection`.
+    """Open a SQLite database with apsw.
 
-    Where a simulated host runs it is to a file on its disk, in all journal modes and locking modes; anywhere else to a real file.
+    Inside a simulated host the file is on that host's disk, and all journal and locking modes work.  Elsewhere it is a real file.
+
+    Args:
+        path: The database file, or `:memory:`.
+        **options: Further arguments for `apsw.Connection`.
+
+    Returns:
+        The connection.
     """
     machine = running.machine()
     if machine is None or path == ":memory:":

@@ -1,11 +1,10 @@
-"""Shared memory for SQLite's write-ahead log, so that it works in normal locking mode.
+"""Shared memory for SQLite's write-ahead log, which needs it in normal locking mode.
 
-SQLite keeps the index of its log in memory that all connections of a database share, through four functions which apsw's files do not
-have.  So the C structure of a file's methods is copied, with these four added, and the file made to point to the copy: that is how SQLite
-itself tells files with shared memory from those without (`iVersion` of `sqlite3_io_methods`, sqlite.org/c3ref/io_methods.html).
+SQLite shares the log's index between connections through four file methods that apsw lacks.  This module copies a file's C method table,
+adds those four, and points the file to the copy.  SQLite detects them by `iVersion` in `sqlite3_io_methods`
+(sqlite.org/c3ref/io_methods.html).
 
-The memory belongs to one incarnation of one host's program.  When its process is killed it is gone, and the first connection of the next
-one rebuilds the index from the log, as after a real crash.
+The memory belongs to one incarnation of a host.  After a kill, the next connection rebuilds the index from the log, as after a real crash.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ class _File(ctypes.Structure):
 
 
 class SharedMemory:
-    """The regions of one database, and who holds which of its eight locks."""
+    """The shared memory regions of one database, and the holders of its eight locks."""
 
     def __init__(self) -> None:
         self._regions: list[ctypes.Array[ctypes.c_char]] = []
@@ -57,14 +56,14 @@ class SharedMemory:
         self._users: set[int] = set()
 
     def map(self, user: int, number: int, size: int, *, extend: bool) -> int | None:
-        """The address of a region; None if there is none and it is not to be made."""
+        """Return the address of a region, or None if it does not exist and `extend` is false."""
         self._users.add(user)
         while extend and len(self._regions) <= number:
             self._regions.append(ctypes.create_string_buffer(size))
         return ctypes.addressof(self._regions[number]) if number < len(self._regions) else None
 
     def lock(self, user: int, first: int, count: int, flags: int) -> bool:
-        """Take or give back a run of locks, all or none."""
+        """Acquire or release a range of locks, all or none.  Return False on a conflict."""
         slots = range(first, first + count)
         shared = bool(flags & apsw.SQLITE_SHM_SHARED)
         if flags & apsw.SQLITE_SHM_UNLOCK:
@@ -84,7 +83,7 @@ class SharedMemory:
         return True
 
     def unmap(self, user: int, *, delete: bool) -> None:
-        """A connection is done; with the last one, or if it says so, the memory goes."""
+        """Detach a connection.  Free the memory if it was the last one or `delete` is true."""
         self._users.discard(user)
         for slot in range(SLOTS):
             self.lock(user, slot, 1, apsw.SQLITE_SHM_UNLOCK)
@@ -93,17 +92,16 @@ class SharedMemory:
 
 
 _clear = ctypes.pythonapi.PyErr_Clear
-"""Forgets an exception that apsw keeps for later, of another method of the same file: while it is pending nothing of Python's works, and
-SQLite has its error code."""
+"""Clears an exception that apsw left pending from another file method, which would break Python calls.  SQLite has its error code."""
 _clear.restype = None
 
 _Memories = WeakValueDictionary[int, SharedMemory]
 _copies: dict[int, tuple[_Methods, _Memories, dict[int, SharedMemory]]] = {}
-"""By the address of apsw's methods: their copy, the memory that each open file may use, and that which it does use, by its own address."""
+"""For each method table's address: its extended copy, and the available and the used memory of each open file, by file address."""
 
 
 def give(connection: apsw.Connection, memory: SharedMemory) -> None:
-    """Let the main database of a connection have shared memory."""
+    """Attach shared memory to the main database file of a connection."""
     holder = ctypes.c_void_p()
     connection.file_control("main", apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(holder))
     assert holder.value is not None
@@ -115,15 +113,15 @@ def give(connection: apsw.Connection, memory: SharedMemory) -> None:
         _copies[ctypes.addressof(_copies[address][0])] = _copies[address]
     methods, memories, used = _copies[address]
     memories[holder.value] = memory
-    used.pop(holder.value, None)  # of a file that was at this address before
+    used.pop(holder.value, None)  # left by an earlier file at this address
     file.methods = ctypes.pointer(methods)
 
 
 def _copy(original: _Methods) -> tuple[_Methods, _Memories, dict[int, SharedMemory]]:
-    """The methods of a file, with shared memory."""
+    """Copy a file's method table and add the shared memory methods."""
     memories: _Memories = WeakValueDictionary()
     used: dict[int, SharedMemory] = {}
-    """Those that SQLite has addresses in: they must stay, even if their program is gone."""
+    """Strong references to memory that SQLite has pointers into.  It must outlive its program."""
 
     def memory_of(file: int) -> SharedMemory:
         if file not in used:
@@ -140,7 +138,7 @@ def _copy(original: _Methods) -> tuple[_Methods, _Memories, dict[int, SharedMemo
         return _OK if memory_of(file).lock(file, first, count, flags) else _BUSY
 
     def barrier(_file: int) -> None:
-        """One thread needs none."""
+        """Do nothing, because only one thread runs at a time."""
 
     def unmap(file: int, delete: int) -> int:
         _clear()

@@ -1,8 +1,8 @@
-"""The virtual file system: SQLite's files are files of the host whose program is running.
+"""A SQLite VFS that stores files on the disk of the running host.
 
-One VFS serves all hosts, since SQLite asks it while one of them runs.  Locks are those of one process: a host is one, so connections of one
-incarnation see each other's, and a kill releases them all.  As on Linux a journal's directory is synced with its first sync after it was
-opened in a way that may have made it, and the directory after a delete only where SQLite asks for it, which it does at `synchronous=EXTRA`.
+One VFS serves all hosts.  Locks belong to an incarnation: its connections see each other's locks, and a kill releases them all.  As on
+Linux, the first sync of a possibly new journal also syncs its directory.  A delete syncs the directory only if SQLite asks for it, as it
+does with `synchronous=EXTRA`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 __all__ = ["NAME", "Locks", "SimFile", "full_name", "register"]
 
 NAME = "killpoint"
-"""What the VFS is called, in `apsw.Connection(path, vfs=...)`."""
+"""The name of the VFS, for `apsw.Connection(path, vfs=...)`."""
 
 _NEW_JOURNALS = apsw.SQLITE_OPEN_MAIN_JOURNAL | apsw.SQLITE_OPEN_SUPER_JOURNAL | apsw.SQLITE_OPEN_WAL
 _NONE, _SHARED, _RESERVED, _PENDING, _EXCLUSIVE = range(5)
@@ -39,13 +39,13 @@ _Result = TypeVar("_Result")
 
 
 class Locks:
-    """Who holds which lock on one database file: SQLite's five levels."""
+    """The lock level of each open handle of one database file."""
 
     def __init__(self) -> None:
         self.held: dict[SimFile, int] = {}
 
     def take(self, file: SimFile, level: int) -> bool:
-        """Raise a lock to a level.  False if others are in the way."""
+        """Raise a handle's lock to `level`.  Return False if another handle's lock conflicts."""
         others = [held for holder, held in self.held.items() if holder is not file]
         mine = self.held.get(file, _NONE)
         if level <= mine:
@@ -70,10 +70,10 @@ class Locks:
 
 
 def running_machine() -> Machine:
-    """The machine whose program calls.
+    """Return the machine whose program is calling.
 
     Raises:
-        RuntimeError: it is no program of a host.
+        RuntimeError: The caller is not a host's program.
     """
     machine = running.machine()
     if machine is None:
@@ -82,7 +82,7 @@ def running_machine() -> Machine:
 
 
 class SimFile:
-    """One file that SQLite has open, of one incarnation of a program."""
+    """A file that SQLite has opened in one incarnation of a host."""
 
     def __init__(self, machine: Machine, path: str, flags: int) -> None:
         self.machine = machine
@@ -95,13 +95,13 @@ class SimFile:
         if isinstance(self._file.node, Directory):
             files.close(self._descriptor)
             raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-        # Of a journal that may be new, whoever made it: an earlier process may have been killed before it synced the name.
+        # Sync the directory even for an existing journal, because an earlier process may have died before syncing its name.
         self._sync_directory = bool(created and flags & _NEW_JOURNALS)
         self._delete = bool(flags & apsw.SQLITE_OPEN_DELETEONCLOSE)
         self._locks = files.locks.setdefault(self.name, Locks())
 
     def xRead(self, amount: int, offset: int) -> bytes:  # noqa: N802  # SQLite's names, here and below
-        """Read; less at the end of the file."""
+        """Read up to `amount` bytes at `offset`."""
         return self._unless_dead(lambda: self._file.read_at(amount, offset)) or b""
 
     def xWrite(self, data: bytes, offset: int) -> None:  # noqa: N802
@@ -113,44 +113,44 @@ class SimFile:
         self._unless_dead(lambda: self._file.truncate(size))
 
     def xSync(self, _flags: int) -> None:  # noqa: N802
-        """Make it durable; of a new journal the name as well."""
+        """Make the content durable, and also the name of a new journal."""
         self._unless_dead(self._sync)
 
     def xFileSize(self) -> int:  # noqa: N802
-        """Bytes."""
+        """Return the size in bytes."""
         return self._file.size
 
     def xLock(self, level: int) -> None:  # noqa: N802
-        """Take a lock.
+        """Raise the lock to `level`.
 
         Raises:
-            apsw.BusyError: somebody else has one that is in the way.
+            apsw.BusyError: Another connection holds a conflicting lock.
         """
         if not self._locks.take(self, level):
             raise apsw.BusyError("database is locked")
 
     def xUnlock(self, level: int) -> None:  # noqa: N802
-        """Give it back."""
+        """Lower the lock to `level`."""
         self._locks.release(self, level)
 
     def xCheckReservedLock(self) -> bool:  # noqa: N802
-        """True if anybody is about to write."""
+        """Return True if any connection holds a reserved or stronger lock."""
         return any(held >= _RESERVED for held in self._locks.held.values())
 
     def xFileControl(self, _operation: int, _pointer: int) -> bool:  # noqa: N802
-        """None is known."""
+        """Return False, because no file control is supported."""
         return False
 
     def xSectorSize(self) -> int:  # noqa: N802
-        """What is written atomically."""
+        """Return the size of an atomic write, in bytes."""
         return SECTOR
 
     def xDeviceCharacteristics(self) -> int:  # noqa: N802
-        """Nothing is promised beyond that."""
+        """Return 0, because the disk gives no further guarantees."""
         return 0
 
     def xClose(self) -> None:  # noqa: N802
-        """Close it."""
+        """Release the locks and close the file."""
         self._locks.release(self, _NONE)
         self._files.close(self._descriptor)
         if self._delete:
@@ -158,23 +158,23 @@ class SimFile:
 
     def _write(self, data: bytes, offset: int) -> None:
         done = 0
-        while done < len(data):  # in parts if the disk is nearly full, until that is an error
+        while done < len(data):  # a nearly full disk accepts short writes before it fails
             done += self._file.write_at(data[done:], offset + done)
 
     def _sync(self) -> None:
-        # SQLite has locked its connection.  If a thread waited here, another that uses the same one would wait in C, and stop the world.
+        # SQLite holds the connection's mutex.  If a host thread waited here, another thread could block on it in C and hang the simulation.
         self._file.sync(waits=threads.current() is None)
         if self._sync_directory:
             self._sync_directory = False
-            with suppress(OSError):  # as on Linux: SQLite neither tells nor tries again
+            with suppress(OSError):  # as on Linux, where SQLite ignores this error
                 sync_directory(self.machine, self.name)
 
     def _unless_dead(self, operation: Callable[[], _Result]) -> _Result | None:
-        """What a dead program does is not done, and no error either: it only runs on to where it stops.
+        """Run a file operation and translate its errors.  For a killed program, do nothing and return None.
 
         Raises:
-            apsw.FullError: no space is left.
-            apsw.IOError: the disk fails.
+            apsw.FullError: The disk is full.
+            apsw.IOError: The disk failed.
         """
         if not self._files.alive:
             return None
@@ -197,7 +197,7 @@ def full_name(machine: Machine, path: str) -> str:
 
 
 def sync_directory(machine: Machine, name: str) -> None:
-    """Make the names beside a file durable."""
+    """Sync the directory that contains a file."""
     files = files_of(machine)
     files.sync_directory(files.locate(f"/{name}").parent)
 
@@ -212,14 +212,14 @@ class SimVFS(apsw.VFS):
     def __init__(self) -> None:
         super().__init__(NAME, "")
 
-    def xOpen(self, name: Any, flags: list[int]) -> SimFile:  # type: ignore[override]  # noqa: N802  # any file with its methods will do
-        """Open a file; one without a name is temporary."""
+    def xOpen(self, name: Any, flags: list[int]) -> SimFile:  # type: ignore[override]  # noqa: N802  # duck typing suffices
+        """Open a file, or a temporary file if it has no name."""
         machine = running_machine()
         path = name if name is None or isinstance(name, str) else name.filename()
         if path is None:
             path = f"{temporary_folder(machine)}/sqlite-{machine.entropy.getrandbits(40):010x}"
         if flags[0] & apsw.SQLITE_OPEN_MAIN_DB:
-            _seed_by_the_host()
+            _reseed_from_host()
         flags[1] = flags[0]
         try:
             return SimFile(machine, path, flags[0])
@@ -227,15 +227,15 @@ class SimVFS(apsw.VFS):
             raise apsw.CantOpenError(str(error)) from error  # whatever the reason, as on Linux
 
     def xAccess(self, path: str, _flags: int) -> bool:  # noqa: N802
-        """True if there is such a file."""
+        """Return True if the file exists."""
         machine = running.machine()
         return machine is not None and machine.alive and machine.disk.exists(full_name(machine, path))
 
     def xDelete(self, path: str, sync: bool) -> None:  # noqa: N802
-        """Remove a file, and make that durable if SQLite wants it."""
+        """Remove a file, and sync its directory if `sync` is true."""
         machine = running.machine()
         if machine is None or not machine.alive:
-            return  # somebody frees what a dead program had open
+            return  # a dead program's connection is being freed
         try:
             name = full_name(machine, path)
             _delete(machine, name)
@@ -251,32 +251,32 @@ class SimVFS(apsw.VFS):
         return f"/{name_of(path) if machine is None else full_name(machine, path)}"
 
     def xRandomness(self, size: int) -> bytes:  # noqa: N802
-        """The host's own."""
+        """Return bytes from the host's random generator."""
         return running_machine().entropy.randbytes(size)
 
     def xSleep(self, microseconds: int) -> int:  # noqa: N802
-        """The host stands still, or the thread that asks."""
+        """Block the calling thread, or the whole host, in virtual time."""
         threads.block(running_machine(), microseconds / 1e6)
         return microseconds
 
     def xCurrentTimeInt64(self) -> int:  # noqa: N802
-        """Milliseconds since the beginning of the Julian period."""
+        """Return the host's time as a Julian day number in milliseconds."""
         return round(running_machine().clock.wall() * 1000) + 210_866_760_000_000
 
     def xCurrentTime(self) -> float:  # noqa: N802
-        """Days since then."""
+        """Return the host's time as a Julian day number."""
         return self.xCurrentTimeInt64() / 86_400_000
 
     def xGetLastError(self) -> tuple[int, str]:  # noqa: N802
-        """None."""
+        """Report no error."""
         return 0, ""
 
 
-def _seed_by_the_host() -> None:
-    """SQLite has one generator of random numbers per process, seeded by the default VFS when it is first asked for one."""
+def _reseed_from_host() -> None:
+    """Reseed SQLite's process-wide random generator from the host.  SQLite takes its seed from the default VFS."""
     apsw.set_default_vfs(NAME)
     try:
-        apsw.randomness(0)  # begins anew
+        apsw.randomness(0)  # resets the generator
         apsw.randomness(1)
     finally:
         apsw.set_default_vfs("unix")
