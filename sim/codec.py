@@ -205,7 +205,7 @@ def decode(raw: bytes, source: str, scenario: type[Scenario] | None = None, *, s
         if "\\u" in text:  # an escape can produce a lone surrogate, which is not valid text
             json.dumps(document, ensure_ascii=False).encode()
     except UnicodeEncodeError:
-        raise ScheduleError(f"{source}: not a schedule: a \\u escape spells half a character") from None
+        raise ScheduleError(f"{source}: not a schedule: a \\u escape is an unpaired surrogate") from None
     except UnicodeDecodeError as error:
         raise ScheduleError(f"{source}, line {raw[: error.start].count(10) + 1}: this is not UTF-8 text, so not a schedule") from None
     except json.JSONDecodeError as error:
@@ -289,7 +289,7 @@ class _Decoder:
         if not 0 <= schedule.uptime <= MAX_UPTIME:
             raise self.fail(f"an uptime of {schedule.uptime} s: it must be from 0 to {MAX_UPTIME:,}", "uptime")
         if not 0 <= schedule.calm_at < 1e9:
-            raise self.fail(f"calm_at is {schedule.calm_at} s, which is no virtual time of a run", "calm_at")
+            raise self.fail(f"calm_at is {schedule.calm_at} s, but times must be at least 0 and below 1e9", "calm_at")
         for name, amount in msgspec.structs.asdict(schedule.noise).items():
             if not 0 <= amount < 1e6:
                 raise self.fail(f"noise {name} must be a small number, not {amount}", "noise")
@@ -334,7 +334,7 @@ class _Decoder:
             except (msgspec.ValidationError, ValueError) as error:
                 raise self.fail(f"action {place}: {error}", "actions", place) from None
             if not 0 <= action.at < 1e9:
-                raise self.fail(f"action {place} is at {action.at} s, which is no virtual time of a run", "actions", place)
+                raise self.fail(f"action {place} is at {action.at} s, but times must be at least 0 and below 1e9", "actions", place)
             if actions and action.at < actions[-1].at:
                 before = f"before the one above it at {actions[-1].at} s: times must not go backwards"
                 raise self.fail(f"action {place} is at {action.at} s, {before}", "actions", place)
@@ -362,7 +362,7 @@ class _Decoder:
             raise ValueError(f"fault {name} has no field {unknown[0][:40]!r}; it has {', '.join(kind.__struct_fields__)}")
         fault = msgspec.convert(fields, kind)
         if not 0 <= fault.duration < 1e9:
-            raise ValueError(f"a duration of {fault.duration} s")
+            raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
         return Inject(at, fault, None if boundary is None else msgspec.convert(boundary, Boundary))
 
     def _overrides(self, document: dict[str, object]) -> tuple[Override, ...]:
@@ -384,12 +384,12 @@ def _check_override(override: Override) -> Override:
             seconds = override.delay, override.duplicate or 0.0
         case TaskNoise():
             if sorted(override.order) != list(range(len(override.order))):
-                raise ValueError(f"{str(override.order)[:60]} is no order of {len(override.order)} tasks: each place stands once")
+                raise ValueError(f"{str(override.order)[:60]} is not an order of {len(override.order)} tasks: list each position once")
         case DiskNoise():
             seconds = (override.latency,)
     for number in seconds:
         if not 0 <= number < 1e9:
-            raise ValueError(f"{number} s is no time that anything takes")
+            raise ValueError(f"{number} s is not a valid delay: it must be at least 0 and below 1e9")
     return override
 
 
@@ -409,7 +409,7 @@ def _freeze(value: object, depth: int = 0) -> Value:
     if isinstance(value, int) and not -(2**63) <= value < 2**64:
         raise ValueError(f"{str(value)[:20]}... does not fit into 64 bits")
     if isinstance(value, dict):
-        raise ValueError("an object cannot stand for a value here: use a list")  # noqa: TRY004  # see _action
+        raise ValueError("a JSON object is not allowed here: use a list")  # noqa: TRY004  # see _action
     return value
 
 

@@ -122,7 +122,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         Returns:
             Whether the fault took effect, and on which hosts.
         """
-        raise TypeError(f"{type(self).__name__} does not say how it strikes")
+        raise TypeError(f"{type(self).__name__} does not implement strike")
 
     def describe(self) -> str:
         """Return the kind and its parameters on one line, without the duration."""

@@ -52,8 +52,8 @@ def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Eve
     where = at(defined_at(monitor.feed))
     who = named(prop) if prop is not None else type(monitor).__name__
     raise PropertyError(
-        f"feed() of the property {who} returned {said}{where}, after {_describe_event(event)}: it must return an invalid Verdict as soon as "
-        "nothing can repair the run, else None"
+        f"feed() of the property {who} returned {said}{where}, after {_describe_event(event)}: "
+        "it must return an invalid Verdict as soon as nothing can repair the run, else None"
     )
 
 
@@ -132,7 +132,7 @@ def judged(prop: Property, events: Sequence[Event]) -> Verdict:
 def misjudged(prop: Property | None, monitor: Monitor, error: Exception, event: Event | None, seen: int = 0) -> PropertyError:
     """Build the `PropertyError` for a monitor that raised `error`.  `event` is None if it raised in `finish`."""
     who = named(prop) if prop is not None else type(monitor).__name__
-    when = f"when it was fed {_describe_event(event)}" if event is not None else f"in the end, after {seen:,} events"
+    when = f"when it was fed {_describe_event(event)}" if event is not None else f"at the end, after {seen:,} events"
     return PropertyError(f"the property {who} failed to judge the run: {told(error)}, {when}")
 
 

@@ -49,11 +49,11 @@ def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
     """
     for name, value in values.items():
         if not _is_immutable(value):
-            raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; say it with {_FIT}")
+            raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; use {_FIT}")
     try:
         return _encode(values)
     except (TypeError, ValueError, OverflowError, msgspec.MsgspecError) as error:
-        raise TypeError(f"{host} observes what has no canonical form: {error}: {values!r}") from error
+        raise TypeError(f"{host} observes a value that has no canonical form: {error}: {values!r}") from error
 
 
 def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> bytes:

@@ -162,7 +162,7 @@ def operation(
         ScenarioError: The decorator was used without parentheses.
     """
     if misused:
-        raise ScenarioError(f"write @operation() and not @operation{at(defined_at(misused[0]))}: what is in the brackets says how to draw")
+        raise ScenarioError(f"write @operation() and not @operation{at(defined_at(misused[0]))}: the parentheses are required")
 
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0
@@ -228,7 +228,7 @@ class Scenario:
         """Reject a subclass that assigns a mapping to `mutant`.  Planted bugs belong in `mutants`."""
         super().__init_subclass__()
         if isinstance(cls.mutant, Mapping):
-            raise ScenarioError(f"{cls.__name__}: `mutant` is what picks a planted bug: did you mean `mutants`?")
+            raise ScenarioError(f"{cls.__name__}: `mutant` is a method of Scenario: did you mean `mutants`?")
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:
@@ -398,11 +398,11 @@ def _resize_hosts(scenario: type[Scenario], number: int) -> tuple[_Programs, _Pr
         numbered = re.fullmatch(r"(.*?)(\d+)", names[-1])
         if numbered is None:
             raise ScenarioError(
-                f"{scenario.label()} cannot have {number} hosts: {names[-1]!r} does not end in a number to go on from; override `sized`"
+                f"{scenario.label()} cannot have {number} hosts: {names[-1]!r} does not end in a number; override `sized`"
             )
         following = f"{numbered[1]}{int(numbered[2]) + 1:0{len(numbered[2])}d}"
         if following in others or following in names:
-            raise ScenarioError(f"{scenario.label()} cannot have {number} hosts: {following!r} is another's name; override `sized`")
+            raise ScenarioError(f"{scenario.label()} cannot have {number} hosts: {following!r} is already in use; override `sized`")
         names.append(following)
     row = [*zip(names, programs, strict=True)]
     return dict(row[:number]), dict(row[number:])

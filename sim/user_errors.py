@@ -23,7 +23,7 @@ def told(error: Exception) -> str:
     except Exception:  # noqa: BLE001  # `__str__` is user code
         text = "whose text cannot be made"
     # A HistoryError is already a complete sentence.
-    what = text if isinstance(error, HistoryError) else f"{type(error).__name__}{f': {text}' if said else ''}"
+    what = text if isinstance(error, HistoryError) else f"{type(error).__name__}{f': {text}' if text else ''}"
     frame = authored(error)
     where = at(f"{frame.filename}:{frame.lineno} in {frame.name}") if frame is not None else ""
     # Omit the location if the message already has it, or if a built-in checker rejected its input.

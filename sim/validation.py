@@ -113,7 +113,7 @@ def _check_spelling(scenario: type[Scenario]) -> Iterator[str]:
         for name, value in vars(kind).items():
             meant = next((other for other in declared if _is_similar(name, other)), None)
             if meant is not None and not hasattr(Scenario, name) and not _is_own(name, value):
-                yield f"`{name}` means nothing to a scenario: did you mean `{meant}`?  Else give it a name less like that one"
+                yield f"`{name}` means nothing to a scenario: did you mean `{meant}`?  If not, rename it"
 
 
 def _is_similar(name: str, declared: str) -> bool:
@@ -136,7 +136,7 @@ def _check_properties(attribute: str, properties: object) -> Iterator[str]:
         return
     for prop in properties:
         if isinstance(prop, type) or not isinstance(prop, Property):
-            yield f"`{attribute}` holds {_kind(prop)}, which is no property: it needs a name and start()"
+            yield f"`{attribute}` holds {_kind(prop)}, which is not a property: it needs a name and start()"
 
 
 def _misnamed_operations(properties: Sequence[object], operations: Sequence[str]) -> Iterator[str]:

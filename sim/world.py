@@ -301,7 +301,7 @@ class World:
     def _stop_flood(self) -> None:
         busiest = max(self.machines.values(), key=lambda machine: (machine.sends + machine.wake_ticket, machine.name))
         where = busiest.engine.where() if busiest.engine is not None else ""
-        message = f"the run was ended after {MAX_EVENTS:,} events: something floods; {busiest.name} sent and slept most"
+        message = f"the run was ended after {MAX_EVENTS:,} events, the limit for one run; {busiest.name} sent and slept most"
         self.crash(busiest, "Flood", message, where, ())
         self.stopped = True
 

@@ -43,7 +43,7 @@ class _Packets(Fault, frozen=True):
     def describe(self) -> str:
         """Return a description such as `loss n1, 30% of its messages`."""
         parameters = self._describe_parameters()
-        return f"{self.kind()} {self.target}{f', {parameters}' if said else ''}"
+        return f"{self.kind()} {self.target}{f', {parameters}' if parameters else ''}"
 
     def _describe_parameters(self) -> str:
         return ""
@@ -76,7 +76,7 @@ class Delay(_Packets, frozen=True):
     def __post_init__(self) -> None:
         _check_positive("seconds", self.seconds)
         if not 0.0 <= self.jitter < float("inf"):
-            raise ValueError(f"jitter is {self.jitter!r}: it must not be negative, and finite")
+            raise ValueError(f"jitter is {self.jitter!r}: it must be finite and not negative")
 
     def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
@@ -115,7 +115,7 @@ class _Late(_Share, frozen=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         if not 0.0 <= self.seconds < float("inf"):
-            raise ValueError(f"seconds is {self.seconds!r}: it must not be negative, and finite")
+            raise ValueError(f"seconds is {self.seconds!r}: it must be finite and not negative")
 
     def _describe_parameters(self) -> str:
         return super()._describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")

@@ -43,7 +43,7 @@ class Partition(Fault, frozen=True):
 
     def __post_init__(self) -> None:
         if self.shape not in SHAPES:
-            raise ValueError(f"{self.shape!r} is no shape of a partition: {', '.join(SHAPES[:-1])} or {SHAPES[-1]}")
+            raise ValueError(f"{self.shape!r} is not a partition shape; use {', '.join(SHAPES[:-1])} or {SHAPES[-1]}")
 
     def strike(self, world: World) -> FaultOutcome:
         """Cut the links for `duration` seconds."""

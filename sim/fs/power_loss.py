@@ -44,7 +44,7 @@ def parse_keep(keep: str) -> tuple[str, tuple[int, ...]]:
     """
     if not _KEEP.fullmatch(keep):
         forms = "none, all, zeros, zeros:N, prefix:N, subset:N or units:N,N,..."
-        raise ValueError(f"{keep[:60]!r} does not say what a power loss keeps: {forms}")
+        raise ValueError(f"{keep[:60]!r} is not a valid `keep`; use {forms}")
     word, _, rest = keep.partition(":")
     return word, tuple(int(item) for item in rest.split(",") if item)
 

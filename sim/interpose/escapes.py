@@ -124,10 +124,10 @@ def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> 
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
     where = _user_location(sys._getframe(2))
     if os.environ.get(VARIABLE, POLICIES[0]) != "warn":
-        how = f"`--escapes warn`, or {VARIABLE}=warn, lets it happen"
+        how = f"`--escapes warn`, or {VARIABLE}=warn, allows it"
         instead = _INSTEAD.get(event, "")
         raise EscapeError(
-            f"{what}: this reaches the real world, and not that of {machine.name}{instead} ({how}; the run is then not repeatable)"
+            f"{what}: this call escapes from the simulated host {machine.name}{instead} ({how}; the run is then not repeatable)"
         )
     machine.world.escaped(machine, event, where)
 

@@ -84,7 +84,7 @@ class HostLock:
         if thread is None:
             if seconds == float("inf"):
                 what = f"the event loop of {self._machine.name} waits without a time-out for a lock that is taken"
-                raise RuntimeError(f"{what}, so nobody can give it back: wait in trio.to_thread.run_sync, or use trio's own locks")
+                raise RuntimeError(f"{what}, which would deadlock: wait in trio.to_thread.run_sync, or use trio's own locks")
             self._machine.clock.block(seconds)
             return False
         waiter = _Waiter(self._machine)

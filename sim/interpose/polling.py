@@ -64,7 +64,7 @@ def _wait_for(machine: Machine, numbers: Iterable[int], look: Callable[[], _Foun
         sockets: list[SimSocket] = [kernel.sockets[number] for number in numbers if number in kernel.sockets]
         thread.wait(partial(until, lambda: bool(look()), [sock.waiting for sock in sockets], seconds))
     elif seconds is None:
-        raise RuntimeError("to wait here without a time-out would block the whole simulation: a simulated host waits with trio only")
+        raise RuntimeError("polling without a time-out would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
     else:
         machine.clock.block(seconds)
     return look()

@@ -29,7 +29,7 @@ def _make_refusal(what: str) -> Callable[..., NoReturn]:
     return refuse
 
 
-_THREADS = "threads of its own, since no schedule decides when they run, but for those of trio.to_thread.run_sync"
+_THREADS = "threads of its own, because their timing is not deterministic; use trio.to_thread.run_sync"
 _PROCESSES = "other processes"
 _PAIRS = (
     "pairs of sockets: between two tasks use trio.testing.memory_stream_pair; asyncio, which begins with such a pair, does not work here, "

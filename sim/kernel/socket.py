@@ -626,7 +626,7 @@ class SimSocket:
             raise would_block()
         thread = threads.current()
         if thread is None:
-            raise RuntimeError("this socket call would block the whole simulation: a simulated host waits with trio only")
+            raise RuntimeError("this socket call would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
         thread.wait(partial(until, ready, (self.waiting,), self._timeout))
         if not ready():
             raise TimeoutError("timed out")

@@ -168,7 +168,7 @@ class HostWarnings:
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
             where, made_there = _find_drop_site(sys._getframe(1))
-            advice = "write `await` before the call" if made_there else "`await` is missing where it was made, before it was let go of here"
+            advice = "write `await` before the call" if made_there else "`await` is missing where it was made, before it was discarded here"
             message = f"coroutine {coroutine.__qualname__!r} was never awaited: {advice}"
             own = is_program(coroutine.cr_code.co_filename)
             world.crash(machine, "NeverAwaited", message, where or defined_at(coroutine if own else machine.program), ())

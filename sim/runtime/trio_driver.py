@@ -303,8 +303,8 @@ class Engine:
             timeout = send(_NO_EVENTS)
             if timeout > 0.0:
                 return timeout
-        busy = f"the host went {_MAX_TICKS:,} times round its event loop at one moment of virtual time"
-        raise LivelockError(f"{busy}: a sleep or a message must come between")
+        busy = f"the host ran {_MAX_TICKS:,} event loop ticks without virtual time advancing"
+        raise LivelockError(f"{busy}: it must sleep or wait for a message")
 
     def equip(self, hooks: Mapping[RunVar[Any], Any]) -> None:
         """Set trio run variables for this host."""

@@ -406,7 +406,7 @@ class Nap(Timer):
         given = yield WaitTaskRescheduled(self._leave)
         if given is not _WOKEN:
             given.unwrap()  # raises, if the task was cancelled
-            raise RuntimeError("a task that sleeps was rescheduled by somebody else")
+            raise RuntimeError("a sleeping task was rescheduled before its deadline")
 
     def ring(self) -> None:
         """Wake the sleeping task."""

@@ -1,4 +1,4 @@
-"""What the tests of the simulator share."""
+"""Shared fixtures of the simulator's tests."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from killpoint.sim.interpose.patching import rebind_imported_names
 
 @pytest.fixture(scope="module", autouse=True)
 def nothing_else_is_collected() -> Iterator[None]:
-    """A world that is over collects its garbage; whatever other tests have left in this process need not be walked over each time."""
-    rebind_imported_names()  # while the collector still sees what modules hold
+    """Freeze existing objects, so that the garbage collection at each world's teardown does not scan them."""
+    rebind_imported_names()  # must run before the objects are frozen
     gc.collect()
     gc.freeze()
     yield

@@ -24,7 +24,7 @@ ROUGH = Noise(latency=2.0, loss=0.05, duplicate=0.1, reorder=0.1, tasks=0.5, dis
 
 @contextlib.contextmanager
 def open_world(*programs, noise=None, overrides=(), seed=0, keep=False, boot=True, **options) -> Iterator[World]:
-    """A booted world whose hosts n1, n2, ... run these programs; buried at the end.  All their clocks tell the world's time."""
+    """Yield a booted world whose hosts n1, n2, ... run these programs, and tear it down afterwards.  All clocks equal the world's time."""
     named = {f"n{number}": program for number, program in enumerate(programs, 1)}
     source = NoiseSource(seed, noise or Noise(), overrides, keep=keep)
     world = World(named, seed=seed, noise=source, **{"uptime": 0} | options)
@@ -47,7 +47,7 @@ async def idle(host):
 
 
 async def gossip(host):
-    """Talks to everybody, writes things down, sleeps, is random, starts tasks that race: something of everything."""
+    """Exercise many features at once: messages, files, sleeps, random numbers and racing tasks."""
     heard = 0
 
     async def write():
@@ -76,7 +76,7 @@ async def gossip(host):
 
 
 class Register(Scenario):
-    """A register on a primary that writes it down and two copies that it tells; good and bad operations to try."""
+    """A register with a durable primary and two replicas, and both correct and faulty operations."""
 
     hosts: ClassVar = {}
     clients = 2

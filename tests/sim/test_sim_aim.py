@@ -1,4 +1,4 @@
-"""Where faults wait: at any boundary of a host whose disk holds something that is not durable yet."""
+"""The `disk:unsynced` boundary matches whenever a host has unsynced changes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from killpoint.sim.targeting import UNSYNCED
 
 
 async def careful(host: Host) -> None:
-    """Writes at 1 s and syncs 10 ms later; `alive` says that it crosses boundaries all the time."""
+    """Write at 1 s and sync 10 ms later, while `alive` keeps hitting boundaries."""
     host.observe(role="writer" if host.name == "n2" else "reader")
     if host.incarnation == 1 and host.name == "n2":
         async with trio.open_nursery() as nursery:
@@ -62,17 +62,17 @@ def struck(host: str, ordinal: int = 1) -> Strike:
 
 
 @pytest.mark.parametrize("host", ["any", "n2", "writer"])
-def test_a_power_loss_finds_who_has_something_to_lose(host: str) -> None:
+def test_the_unsynced_boundary_finds_a_host_with_unsynced_data(host: str) -> None:
     strike = struck(host)
     assert strike.hosts == ("n2",)
     assert 1.0 <= strike.time < 1.01
     assert strike.detail == "kept 0 of 5 units not yet synced"
 
 
-def test_later_crossings_count_while_it_is_not_synced() -> None:
+def test_later_boundaries_count_while_data_is_unsynced() -> None:
     assert struck("any").time < struck("any", 2).time < struck("any", 4).time <= 1.01
 
 
 @pytest.mark.parametrize(("host", "ordinal"), [("n1", 1), ("reader", 1), ("any", 40)])
-def test_where_everything_is_durable_it_never_strikes(host: str, ordinal: int) -> None:
+def test_the_unsynced_boundary_is_never_hit_if_everything_is_durable(host: str, ordinal: int) -> None:
     assert struck(host, ordinal).effect == "never-reached"

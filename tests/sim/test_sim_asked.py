@@ -1,4 +1,4 @@
-"""Whom calls asked, as a trace tells it."""
+"""The hosts that each call contacted, derived from the trace."""
 
 from __future__ import annotations
 
@@ -60,13 +60,13 @@ def ran(*actions: Call) -> Record:
     return record
 
 
-def test_hosts_come_in_the_order_of_the_first_request_and_outsiders_are_no_servers():
+def test_call_targets_are_in_order_of_first_contact_and_exclude_outsiders():
     record = ran(Call(0.1, "c1", "go", {"hosts": "n3 elsewhere n1 n3"}), Call(0.1, "c1", "keep"), Call(1.0, "c1", "go", {"hosts": "n2"}))
     assert record.missed == {1: "c1 was busy"}
     assert record.asked == {0: ("n3", "n1"), 2: ("n2",)}
 
 
-def test_connections_that_are_kept_are_asked_each_time():
+def test_a_reused_connection_counts_for_each_call():
     assert ran(Call(0.1, "c1", "keep"), Call(0.5, "c1", "keep"), Call(1.0, "c1", "go", {"hosts": "n1"})).asked == {
         0: ("n4",),
         1: ("n4",),

@@ -1,4 +1,4 @@
-"""Schedule files: everything that a schedule can say is read back, and what is wrong with a file is said with its line."""
+"""Schedules round-trip through files, and errors in a file are reported with their line."""
 
 import json
 import os
@@ -66,7 +66,7 @@ FAILURES = st.none() | st.builds(Failure, NAMES, NAMES, NAMES, NAMES)
 
 @settings(STEADY, max_examples=400)
 @given(SCHEDULES, FAILURES, st.text(st.characters(codec="utf-8"), max_size=9))
-def test_whatever_a_schedule_says_is_read_back(schedule, failure, code):
+def test_any_schedule_round_trips(schedule, failure, code):
     filed = codec.decode(codec.encode(schedule, failure=failure, code=code).encode(), "it")
     assert (filed.schedule, filed.failure, filed.code) == (schedule, failure, code)
     assert filed.made_by == codec.versions()
@@ -89,7 +89,7 @@ def test_arguments_are_read_back_as_the_operation_declares_them():
     assert (arguments["data"], list(arguments["words"]), arguments["number"]) == (b"\x00\xff", ["a", "b"], 2.0)
 
 
-def test_a_file_is_for_people_one_action_to_a_line():
+def test_a_file_has_one_action_per_line():
     schedule = Schedule("Register", 1, (call(0.1, "c1", "read"), inject(0.2, Kill(target="n1", duration=1.0), "n1", "send", 2)))
     lines = codec.encode(schedule).splitlines()
     assert '  {"at": 0.1, "client": "c1", "operation": "read"},' in lines
@@ -97,7 +97,7 @@ def test_a_file_is_for_people_one_action_to_a_line():
     assert f'  {{"at": 0.2, "fault": "kill", "target": "n1", "duration": 1.0, {boundary}}}' in lines
 
 
-# -- what is wrong, and where -------------------------------------------------------------------------
+# -- invalid files ------------------------------------------------------------------------------------
 
 GOOD = """{
  "format": "killpoint.schedule/1",
@@ -124,7 +124,7 @@ GOOD = """{
 """
 
 WRONG = [
-    # what to replace, by what, the line, and a part of the sentence
+    # old text, new text, the expected line, and part of the message
     ('"format": "killpoint.schedule/1"', '"format": "killpoint.schedule/2"', 2, "made by a newer Killpoint (format 2, this one reads 1)"),
     ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/1"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),
@@ -138,10 +138,10 @@ WRONG = [
     ('"duration": 1.0', '"duration": Infinity', 16, "action 1"),
     ('"seed": 7', '"seed": 7 7', 5, "not JSON"),
     ('"seed": 7', '"sed": 7', 5, "'sed'"),
-    ('"budget": "quorum-safe"', '"calm_at": -1', 6, "calm_at is -1.0 s, which is no virtual time of a run"),
+    ('"budget": "quorum-safe"', '"calm_at": -1', 6, "calm_at is -1.0 s, but times must be at least 0 and below 1e9"),
     ('"budget": "quorum-safe"', '"budget": "lavish"', 6, "budget 'lavish' is neither quorum-safe nor unlimited"),
     ('"settings": {}', '"settings": []', 7, '"settings": Expected `object`'),
-    ('"settings": {}', '"settings": {"batch": {}}', 7, "an object cannot stand for a value"),
+    ('"settings": {}', '"settings": {"batch": {}}', 7, "a JSON object is not allowed here"),
     ('"settings": {}', f'"settings": {{"slow": {"[" * 60}{"]" * 60}}}', 7, '"settings": lists are nested more than 50 deep'),
     ('"settings": {}', '"settings": {"unheard": 1}', 7, "Register has no setting 'unheard'"),
     ('"mutant": null', '"mutant": "unheard"', 4, "Register has no mutant 'unheard'"),
@@ -160,13 +160,13 @@ WRONG = [
     ('"latency": 0.5', '"latency": 1e999', 12, "override 2"),
     ('"latency": 0.5', '"latency": null', 12, "override 2: Expected `float`"),
     ('{"at": 0.1, "client"', '{"at": "soon", "client"', 15, "action 0: Expected `float`"),
-    ('{"at": 0.1, "client"', '{"at": -1, "client"', 15, "action 0 is at -1.0 s, which is no virtual time of a run"),
-    ('{"at": 0.1, "client"', '{"at": 1e999, "client"', 15, "action 0 is at inf s, which is no virtual time of a run"),
+    ('{"at": 0.1, "client"', '{"at": -1, "client"', 15, "action 0 is at -1.0 s, but times must be at least 0 and below 1e9"),
+    ('{"at": 0.1, "client"', '{"at": 1e999, "client"', 15, "action 0 is at inf s, but times must be at least 0 and below 1e9"),
     ('{"at": 0.1, "client"', '{"client"', 15, "action 0: Object missing required field `at`"),
     ('"client": "c1"', '"client": "c9"', 15, "action 0: there is no client 'c9'"),
     ('"operation": "write"', '"operation": "fly"', 15, "action 0: there is no operation 'fly'"),
     ('"arguments": {"value": 1}', '"arguments": {}', 15, "action 0: operation write takes value, not none"),
-    ('"arguments": {"value": 1}', '"arguments": {"value": {"a": 1}}', 15, "action 0: an object cannot stand for a value here"),
+    ('"arguments": {"value": 1}', '"arguments": {"value": {"a": 1}}', 15, "action 0: a JSON object is not allowed here"),
     ('{"at": 0.2', '{"at": 0.05', 16, "action 1 is at 0.05 s, before the one above it at 0.1 s: times must not go backwards"),
     ('"fault": "kill"', '"fault": "flood"', 16, "action 1: unknown fault 'flood'; known are "),
     ('"fault": "kill"', '"fault": ["kill"]', 16, "action 1: unknown fault"),
@@ -175,8 +175,8 @@ WRONG = [
     ('"target": "n1", "duration"', '"target": "n9", "duration"', 16, "action 1: there is no host or role 'n9'"),
     ('"duration": 1.0', '"duration": -1.0', 16, "action 1: a duration of -1.0 s"),
     ('"duration": 1.0', '"duration": 1e999', 16, "action 1: a duration of inf s"),
-    ('"keep": "none"', '"keep": "half"', 17, "action 2: 'half' does not say what a power loss keeps"),
-    ('"keep": "none"', f'"keep": "subset:{"9" * 50}"', 17, "does not say what a power loss keeps"),
+    ('"keep": "none"', '"keep": "half"', 17, "action 2: 'half' is not a valid `keep`"),
+    ('"keep": "none"', f'"keep": "subset:{"9" * 50}"', 17, "is not a valid `keep`"),
     ('"boundary": {"host": "n1", "event": "send"}', '"boundary": {"host": "n1"}', 17, "Object missing required field `event`"),
     ('"boundary": {"host": "n1", "event": "send"}', '"boundary": {"host": "n9", "event": "send"}', 17, "no host or role 'n9'"),
     ('"boundary": {"host": "n1", "event": "send"}', '"boundary": 7', 17, "action 2: Expected `object`"),
@@ -187,12 +187,12 @@ WRONG = [
 ]
 
 
-def test_the_good_file_is_good():
+def test_the_valid_example_decodes():
     assert len(codec.decode(GOOD.encode(), "it", Register).schedule.actions) == 3
 
 
 @pytest.mark.parametrize(("old", "new", "line", "said"), WRONG, ids=[f"{new[:50]}" for _, new, _, _ in WRONG])
-def test_what_is_wrong_is_said_with_its_line(old, new, line, said):
+def test_errors_name_the_problem_and_its_line(old, new, line, said):
     assert GOOD.count(old) == 1
     with pytest.raises(ScheduleError) as caught:
         codec.decode(GOOD.replace(old, new).encode(), "file.json", Register)
@@ -203,7 +203,7 @@ def test_what_is_wrong_is_said_with_its_line(old, new, line, said):
 
 
 @pytest.mark.parametrize("cut", range(1, len(GOOD) - 2, 37))
-def test_a_file_that_is_cut_off_is_called_so_or_has_its_line(cut):
+def test_a_truncated_file_is_reported_as_such_or_by_line(cut):
     with pytest.raises(ScheduleError, match=r"^it, line \d+: (the file is cut off here|not JSON: )") as caught:
         codec.decode(GOOD[:cut].encode(), "it")
     line = int(str(caught.value).split("line ")[1].split(":")[0])
@@ -213,7 +213,7 @@ def test_a_file_that_is_cut_off_is_called_so_or_has_its_line(cut):
 @pytest.mark.parametrize(
     "raw", [b"", b" ", b"\n\n", b"null", b"7", b"[]", b'"text"', b"{}", b'{"format": null}', b"PK\x03\x04", b"\xff\xfe"]
 )
-def test_what_is_no_schedule_at_all(raw):
+def test_other_content_is_rejected(raw):
     with pytest.raises(ScheduleError, match=r"^it(, line 1)?(, line 2)?(, line 3)?: "):
         codec.decode(raw, "it")
 
@@ -241,7 +241,7 @@ def refusal(raw, scenario):
     except ScheduleError as error:
         sentence = str(error)
     else:
-        # What is read can be written, and is then read as the same.
+        # Any decoded schedule must round-trip.
         assert codec.decode(codec.encode(filed.schedule).encode(), "it").schedule == filed.schedule
         return None
     if not sentence.startswith("it") or "\n" in sentence or len(sentence) > 1000:
@@ -279,7 +279,7 @@ def likely(random):
     return item
 
 
-def test_any_json_and_any_bytes_are_read_or_refused_in_a_sentence():
+def test_any_input_is_decoded_or_rejected_with_a_message():
     random = Random(5)
     read = 0
     for number in range(FUZZED):
@@ -299,7 +299,7 @@ def test_any_json_and_any_bytes_are_read_or_refused_in_a_sentence():
 # -- files --------------------------------------------------------------------------------------------
 
 
-def test_reading_what_is_not_there_or_not_a_file(tmp_path):
+def test_reading_a_missing_path_or_a_non_file_fails(tmp_path):
     with pytest.raises(ScheduleError, match=r"nowhere\.json cannot be read: No such file or directory"):
         codec.read(tmp_path / "nowhere.json")
     with pytest.raises(ScheduleError, match="cannot be read: Is a directory"):
@@ -350,7 +350,7 @@ def test_an_interrupted_write_leaves_nothing(tmp_path, monkeypatch):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_where_a_field_stands(tmp_path):
+def test_line_of_locates_a_field(tmp_path):
     path = tmp_path / "s.json"
     path.write_text(GOOD)
     assert codec.line_of(path, "seed") == ", line 5"
@@ -373,7 +373,7 @@ class Pickling(Scenario):
         return len(pickle.dumps(seen))
 
 
-def test_a_program_that_can_tell_an_argument_from_its_copy_runs_the_same_after_the_schedule_was_filed():
+def test_argument_identity_does_not_change_a_saved_run():
     calls = tuple(Call(0.1 * place, "c1", "remember", {"key": key}) for place, key in enumerate(KEYS * 2, 1))
     drawn = Schedule(Pickling.label(), 1, calls, settings={"prefix": KEYS[0]})
     record = run(drawn, Pickling)

@@ -1,4 +1,4 @@
-"""What must not make a difference: hash seeds, what ran before, who drives, how deep the stack is, which folder, which version."""
+"""A run does not depend on hash seeds, earlier runs, the driving context, stack depth or tracing."""
 
 import asyncio
 import gc
@@ -102,7 +102,7 @@ def test_development_mode(expected):
     assert in_another_process(options=("-X", "dev")) == expected
 
 
-def test_what_ran_before_in_the_process(expected):
+def test_earlier_runs_in_the_process_do_not_matter(expected):
     for number in range(4):
         run(generate(Register, 9, number), Register)
     with open_world(gossip, gossip) as still_open:
@@ -118,7 +118,7 @@ def test_the_order_of_runs():
     assert len(set(forwards)) == 5
 
 
-def test_who_drives(expected):
+def test_the_driving_context_does_not_matter(expected):
     found = []
 
     async def in_asyncio():
@@ -135,7 +135,7 @@ def test_who_drives(expected):
     assert found == [expected] * 3
 
 
-def test_how_deep_the_stack_is(expected):
+def test_stack_depth_does_not_matter(expected):
     def deep(depth):
         return digests() if depth == 0 else deep(depth - 1)
 
@@ -167,7 +167,7 @@ def test_global_random_state_is_neither_used_nor_changed(expected):
     assert random.getstate() == state
 
 
-def test_being_traced(expected):
+def test_tracing_does_not_matter(expected):
     events = []
 
     def tracer(frame, event, _):
@@ -188,7 +188,7 @@ def test_different_schedules_have_different_digests(expected):
 
 
 def test_the_digest_sees_everything_that_programs_do():
-    """One program per thing that a run may consist of; no two runs look alike, and each looks like itself."""
+    """There is one program per kind of event.  Their digests all differ, and each is repeatable."""
 
     def program(act):
         async def main(host):

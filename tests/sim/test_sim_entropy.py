@@ -1,4 +1,4 @@
-"""What programs draw is keyed by host and time: the same whatever else happens, and never the same twice."""
+"""Random numbers are keyed by host and time, so unrelated events do not shift them and restarts do not repeat them."""
 
 import trio
 from sim_worlds import idle, open_world
@@ -7,7 +7,7 @@ from killpoint.sim.entropy import STRETCH, Entropy
 
 
 def draws(moments, *, seed=0, kill_at=None):
-    """What n1 draws at these moments (seconds), across a kill."""
+    """Return the numbers that n1 draws at these times, optionally across a kill."""
     drawn = {}
 
     async def program(host):
@@ -26,13 +26,13 @@ def draws(moments, *, seed=0, kill_at=None):
     return drawn
 
 
-def test_a_draw_less_does_not_move_the_others():
+def test_skipping_a_draw_does_not_shift_later_draws():
     everything = draws((0.1, 0.5, 0.9, 1.3))
     assert draws((0.1, 0.9, 1.3)) == {moment: number for moment, number in everything.items() if moment != 0.5}
     assert len(set(everything.values())) == 4
 
 
-def test_a_kill_does_not_move_what_is_drawn_later():
+def test_a_kill_does_not_shift_later_draws():
     assert draws((0.1, 0.5, 0.9), kill_at=0.3) == draws((0.1, 0.5, 0.9))
 
 
@@ -56,7 +56,7 @@ def test_hosts_draw_their_own_numbers_and_no_incarnation_repeats_an_earlier_one(
     assert len(set(drawn)) == 51
 
 
-def test_every_method_of_a_generator_draws_from_the_stretch_at_hand():
+def test_every_random_method_uses_the_current_interval():
     with open_world(idle) as world:
         methods = (
             lambda source: source.random(),
@@ -75,7 +75,7 @@ def test_every_method_of_a_generator_draws_from_the_stretch_at_hand():
             assert method(one) == method(other)
 
 
-def test_numbers_are_spread_evenly_over_stretches():
+def test_numbers_are_uniform_across_intervals():
     with open_world(idle) as world:
         source = Entropy(world, "n1")
         numbers = []

@@ -1,4 +1,4 @@
-"""Slips in properties and specifications are told in one sentence, with the line of their author."""
+"""An error in a property or specification is reported on one line, with the user's source location."""
 
 import re
 from typing import ClassVar
@@ -123,7 +123,7 @@ def test_an_exception_in_feed_names_property_line_and_event():
 def test_an_exception_in_finish_says_that_it_was_at_the_end():
     told = refuses(Property(FailsAtTheEnd))
     assert "ZeroDivisionError: " in told
-    assert f" by zero ({line(FailsAtTheEnd.finish)}), in the end, after" in told
+    assert f" by zero ({line(FailsAtTheEnd.finish)}), at the end, after" in told
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_an_exception_in_finish_says_that_it_was_at_the_end():
         (lambda: 1 // 0, r"the property Broken cannot start: ZeroDivisionError"),
     ],
 )
-def test_what_is_no_verdict_or_no_monitor_is_said_to_be_none(monitor, words):
+def test_an_invalid_verdict_or_monitor_is_reported(monitor, words):
     assert re.match(words, refuses(Property(monitor)))
 
 
@@ -157,7 +157,7 @@ def test_an_exception_in_a_specification_names_its_line_and_the_call():
     assert told.count(line(Broken.step)) == 1
 
 
-def test_a_specification_that_does_not_know_an_operation_is_told_with_the_property():
+def test_an_unknown_operation_is_reported_with_its_property():
     class Deaf(Broken):
         def step(self, state, call):
             raise SpecificationError("I know nothing")
@@ -179,7 +179,7 @@ def test_a_monitor_that_was_added_by_hand_is_known_by_its_class():
 
 
 @pytest.mark.parametrize(("ids", "status"), [((1, 1), Status.INVALID), ((1, 2), Status.UNKNOWN)])
-def test_who_looks_now_and_then_has_his_word_when_another_ends_the_run(ids: tuple[int, int], status: Status) -> None:
+def test_a_periodic_monitor_reports_when_another_stops_the_run(ids: tuple[int, int], status: Status) -> None:
     prop = UniqueIds()
     monitor = prop.start()
     for place, number in enumerate(ids):
@@ -190,7 +190,7 @@ def test_who_looks_now_and_then_has_his_word_when_another_ends_the_run(ids: tupl
 
 
 @pytest.mark.parametrize("kind", [Counting, CountingMore, CountingForItself])
-def test_a_monitor_is_given_what_its_own_feed_says_that_it_looks_at(kind):
+def test_a_monitor_gets_only_its_declared_event_kinds(kind):
     invoke, incident = Invoke(0, 0.0, "c1", 0, "ask"), Incident(1, 0.5, "calm")
 
     class Counted:
@@ -221,7 +221,7 @@ class Roles(Sound):
 
 
 class Own(Roles):
-    """Keeps under that name what it has seen."""
+    """Uses that attribute name for its own state."""
 
     observations = ()
 
@@ -232,7 +232,7 @@ class All(Roles):
 
 
 @pytest.mark.parametrize(("kind", "seen"), [(Roles, [0, 1, 3]), (Own, [0, 1, 2, 3]), (All, [0, 1, 2, 3])])
-def test_a_monitor_is_given_the_observations_that_its_own_feed_says_that_it_looks_at(kind, seen):
+def test_a_monitor_gets_only_its_declared_observations(kind, seen):
     told = [{"term": 3}, {"phase": "idle"}, {"phase": "election", "role": "leader"}]
     events = [Incident(0, 0.0, "calm"), *(Observe(place, 0.1, "n1", 1, values) for place, values in enumerate(told, 1))]
     prop = Property(kind)

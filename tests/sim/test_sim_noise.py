@@ -68,7 +68,7 @@ def test_a_noisy_run_is_the_quiet_one_with_its_noise_as_overrides(kind, seed):
 
 
 @pytest.mark.parametrize("number", range(effort(8, 20)))
-def test_also_for_generated_schedules_of_the_issuance_cluster(number):
+def test_overrides_reproduce_generated_runs_of_the_issuance_cluster(number):
     schedule = generate(CivicTrust, 11, number)
     if number % 2:
         schedule = schedule.replace(noise=ROUGH)
@@ -178,7 +178,7 @@ def test_an_override_of_the_task_order_is_what_happens():
     assert order_with([TaskNoise("n1", 1, batch, (2, 0, 1)) for batch in range(6)]) == "cab"
 
 
-def test_names_of_decisions_do_not_run_into_each_other():
+def test_noise_keys_do_not_collide():
     names = [("a", "b"), ("ab",), ("a", "b", ""), ("a\x1fb",), ("a", 1), ("a", "1"), (1.0,), (1,), ()]
     assert len({keyed_bytes(1, *name) for name in names}) == len(names)
     assert keyed_bytes(1, "a") != keyed_bytes(2, "a") != keyed_bytes(-1, "a")

@@ -1,4 +1,4 @@
-"""What may be sent: immutable values with a canonical form, and nothing else."""
+"""Only immutable values with a canonical encoding can be sent."""
 
 import dataclasses
 import enum
@@ -104,18 +104,18 @@ def test_immutable_values_can_be_sent(body):
 
 
 @pytest.mark.parametrize("body", BAD, ids=lambda body: type(body).__name__)
-def test_mutable_values_are_refused_by_a_sentence(body):
+def test_mutable_values_are_rejected_with_a_message(body):
     with pytest.raises(TypeError, match=r"^the message from n1 to n2 holds something that could change after it was sent: .*; send "):
         encode(body, "n1", "n2")
 
 
 @pytest.mark.parametrize("body", FORMLESS, ids=repr)
-def test_values_without_a_canonical_form_are_refused_by_a_sentence(body):
+def test_unencodable_values_are_rejected_with_a_message(body):
     with pytest.raises(TypeError, match=r"^the message from n1 to n2 (has no canonical form|holds something)"):
         encode(body, "n1", "n2")
 
 
-def test_the_program_that_sends_one_is_told():
+def test_sending_an_invalid_body_raises_in_the_sender():
     async def program(host):
         host.send("n2", ["mutable"])
 
@@ -129,7 +129,7 @@ def test_the_program_that_sends_one_is_told():
 
 
 class Answers(Scenario):
-    """One operation, which returns what it is told to."""
+    """Has one operation, which returns a value that the test chooses."""
 
     hosts: ClassVar = {"n1": idle}
     settings: ClassVar = {"answer": (None,)}
@@ -160,7 +160,7 @@ def crash_after(answer):
         (2**70, f"operation look returned {2**70}, which cannot be recorded: "),
     ],
 )
-def test_an_operation_that_returns_what_cannot_be_recorded_is_named_with_its_line(answer, words):
+def test_an_unrecordable_result_is_reported_with_its_line(answer, words):
     failure, after = crash_after(answer)
     assert failure.name == "NoCrash"
     said, where = failure.evidence.lines
@@ -181,7 +181,7 @@ def test_results_are_encoded_as_messages_are():
         assert encode_recorded(value, "it is", "") == encode(value, "n1", "n2")
 
 
-def test_what_is_received_is_what_was_sent():
+def test_the_received_body_equals_the_sent_body():
     body = (Frozen(1, (Colour.RED, b"x")), frozenset({1, 2}))
 
     async def program(host):

@@ -45,7 +45,7 @@ def one_by_one(plan, scenario=Register, between=lambda session, action: None, **
 # -- the same run -------------------------------------------------------------------------------------
 
 
-def test_one_at_a_time_is_all_at_once():
+def test_applying_actions_singly_equals_running_the_schedule():
     whole = run(MIXED, Register)
     assert one_by_one(MIXED) == whole
     assert whole.schedule == MIXED
@@ -70,7 +70,7 @@ def test_single_events_in_between_change_nothing():
     assert one_by_one(MIXED, between=step) == run(MIXED, Register)
 
 
-def test_sessions_that_run_side_by_side_do_not_meet():
+def test_interleaved_sessions_are_independent():
     sessions = [Session.under(MIXED.replace(seed=seed), Register) for seed in range(3)]
     for action in MIXED.actions:
         for session in sessions:
@@ -122,7 +122,7 @@ def test_an_action_in_the_past_strikes_now():
 
 
 class Tripwire:
-    """Fails at the first observation of a value; raises at another."""
+    """Reports a violation when one value is observed, and raises an exception at another."""
 
     name = "Tripwire"
 
@@ -157,7 +157,7 @@ def test_a_violation_stops_the_run_at_once():
     record = run(plan, guarded(Tripwire(4), Tripwire(99)))
     assert record.failure.signature == ("Tripwire", "tripped")
     assert record.ended == pytest.approx(0.401)
-    # Properties may share a name; only the one that was violated says so.
+    # Properties may share a name.  Only the violated one is invalid.
     assert [verdict.status for verdict in record.verdicts] == [Status.UNKNOWN, Status.INVALID, Status.UNKNOWN]
     assert record.strikes == ()
     assert record.schedule.actions == plan.actions
@@ -233,7 +233,7 @@ def test_a_scenario_without_hosts_or_with_an_unknown_mutant_is_refused():
         Session(Register, mutant="x")
 
 
-def test_histories_are_histories():
+def test_recorded_histories_are_well_formed():
     record = run(MIXED, Register)
     assert History(record.history) == record.history
     invoked = [event for event in record.history if isinstance(event, Invoke)]
@@ -249,7 +249,7 @@ def test_the_simplest_world_is_the_default():
     assert record.schedule.budget == "quorum-safe"
 
 
-def test_a_record_tells_the_settings_that_are_not_the_first_ones():
+def test_a_record_lists_non_default_settings():
     assert Session(Register).finish().changed == {}
     assert Session(Register, settings={"slow": 0.0}).finish().changed == {}
     assert Session(Register, settings={"slow": 0.01}).finish().changed == {"slow": 0.01}

@@ -1,4 +1,4 @@
-"""What becomes of the faults of a session: where they strike, what holds them back, and what ends them."""
+"""Faults in a session: their injection points, the budget and the recovery phase."""
 
 from typing import ClassVar
 
@@ -18,7 +18,7 @@ def effects(record):
     return [(strike.fault, strike.effect) for strike in record.strikes]
 
 
-def test_strikes_say_what_became_of_every_fault():
+def test_strikes_record_the_outcome_of_every_fault():
     record = run(
         schedule(
             inject(0.1, Kill(target="n1", duration=0.5)),
@@ -59,7 +59,7 @@ def test_a_fault_that_does_nothing_changes_nothing_else():
 
 
 @pytest.mark.parametrize("budget", ["quorum-safe", "unlimited"])
-def test_the_budget_is_looked_at_when_a_fault_strikes(budget):
+def test_the_budget_is_checked_at_injection_time(budget):
     plan = schedule(
         inject(0.1, Kill(target="n1", duration=0.5)),
         inject(0.2, PowerLoss(target="n2", duration=0.5)),
@@ -75,7 +75,7 @@ def test_the_budget_is_looked_at_when_a_fault_strikes(budget):
     if budget == "unlimited":
         assert found == ["struck"] * 8
     else:
-        # Striking the same host twice costs nothing more; clients are nobody's quorum.
+        # A second fault on the same host uses no more budget, and clients do not count.
         expected = ["struck", "over-budget", "over-budget", "over-budget", "struck", "struck", "struck", "over-budget"]
         assert found == expected
 
@@ -87,7 +87,7 @@ def test_moving_two_legal_faults_together_does_not_make_them_illegal():
     assert [effect for _, effect in effects(run(together, Register))] == ["struck", "over-budget"]
 
 
-def test_the_calm_phase_ends_everything():
+def test_the_recovery_phase_ends_all_faults():
     plan = schedule(
         inject(0.1, Kill(target="n1")),
         inject(0.2, Pause(target="n2")),
@@ -113,7 +113,7 @@ def test_the_calm_phase_ends_everything():
 
 
 class Vault(Scenario):
-    """Keys that can be stolen; thief and operator say what they are told."""
+    """Has keys that can be stolen.  The attacker and the operator report the messages that they receive."""
 
     hosts: ClassVar = {"n1": idle}
     keys: ClassVar = ("k1", "k2")
@@ -162,7 +162,7 @@ def test_stolen_keys_are_noticed_after_their_time_or_in_the_calm_phase():
     assert [effect for _, effect in effects(record)] == ["struck", "struck", "nothing"]
 
 
-def test_a_boundary_by_role_is_that_of_whoever_holds_it():
+def test_a_role_boundary_follows_the_current_holder():
     record = run(
         schedule(
             inject(0.1, Kill(target="leader", duration=0.1), "leader", "before-fsync", 2),

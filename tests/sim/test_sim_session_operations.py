@@ -18,7 +18,7 @@ def outcomes(record):
     return [(operation.process, operation.function, operation.outcome.value, operation.error) for operation in record.history.operations]
 
 
-def test_how_operations_end():
+def test_operations_end_as_ok_fail_or_info():
     record = run(
         schedule(
             call(0.1, "c1", "write", value=5),
@@ -60,7 +60,7 @@ def test_a_call_at_the_very_beginning_is_carried_out():
     assert record.statistics.busy == 0
 
 
-def test_a_client_that_still_waits_does_nothing_and_is_counted():
+def test_a_call_on_a_busy_client_is_skipped_and_counted():
     record = run(
         schedule(call(0.1, "c1", "dawdle"), call(0.2, "c1", "read"), call(0.3, "c1", "read"), call(0.5, "c1", "read")), Register
     )
@@ -68,7 +68,7 @@ def test_a_client_that_still_waits_does_nothing_and_is_counted():
     assert [operation.function for operation in record.history.operations] == ["dawdle", "read", "audit"]
 
 
-def test_a_client_that_is_killed_knows_nothing_and_is_back_after_a_while():
+def test_a_killed_client_records_info_and_restarts():
     record = run(
         schedule(
             call(0.1, "c1", "dawdle"),
@@ -109,7 +109,7 @@ def test_a_paused_client_is_busy():
         (call(0.1, "c1", "read", value=1), r"operation read takes no arguments, not \{'value': 1\}"),
     ],
 )
-def test_calls_that_the_scenario_does_not_know_are_refused_by_a_sentence(action, sentence):
+def test_invalid_calls_are_rejected_with_a_message(action, sentence):
     session = Session(Register)
     with pytest.raises(ScenarioError, match=sentence):
         session.apply(action)
@@ -117,7 +117,7 @@ def test_calls_that_the_scenario_does_not_know_are_refused_by_a_sentence(action,
 
 
 class Timed(Scenario):
-    """Operations that say how much time they have, and one that takes more."""
+    """Has operations that report their remaining time, and one that exceeds it."""
 
     hosts: ClassVar = {"n1": idle}
 
@@ -134,7 +134,7 @@ class Timed(Scenario):
         await trio.sleep(1.0)
 
 
-def test_each_operation_has_its_own_time_whatever_became_of_the_one_before():
+def test_each_operation_gets_its_full_timeout():
     order = "has_three", "has_one", "takes_long", "has_one", "takes_long", "has_three"
     record = run(schedule(*(call(place * 1.0, "c1", name) for place, name in enumerate(order))), Timed)
     assert [operation.result for operation in record.history.operations] == [3.0, 1.0, None, 1.0, None, 3.0]
@@ -142,7 +142,7 @@ def test_each_operation_has_its_own_time_whatever_became_of_the_one_before():
 
 
 class Pairs(Scenario):
-    """An operation with two arguments, one that gives what no message could carry, and one that fails."""
+    """Has an operation with two arguments, one with an unencodable result, and one that fails."""
 
     hosts: ClassVar = {"n1": idle}
 
@@ -167,7 +167,7 @@ class Pairs(Scenario):
         return "looked"
 
 
-def test_arguments_are_in_the_order_of_the_operation_whatever_that_of_the_schedule():
+def test_arguments_follow_the_order_of_the_declaration():
     record = run(schedule(call(0.1, "c1", "both", first=1, second=2), call(0.2, "c1", "both", second=2, first=1), scenario="Pairs"), Pairs)
     assert [(operation.argument, operation.result) for operation in record.history.operations[:2]] == [((1, 2), (1, 2))] * 2
 

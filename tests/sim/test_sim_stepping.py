@@ -1,4 +1,4 @@
-"""Stepping a world: how one lets time pass does not change what happens."""
+"""A run is the same however the world is stepped."""
 
 import math
 
@@ -20,7 +20,7 @@ def alone(seed, seconds):
         return world.digest.hexdigest()
 
 
-def test_worlds_stepped_in_turn_are_what_each_is_alone():
+def test_interleaved_worlds_are_independent():
     expected = [alone(seed, 1.0) for seed in (1, 2, 3)]
     assert len(set(expected)) == 3
     with three(1) as one, three(2) as two, three(3) as other:
@@ -71,7 +71,7 @@ def test_looking_at_the_digest_does_not_change_it():
         assert watched.digest.blocks == whole.digest.blocks
 
 
-def test_looks_change_nothing_and_come_after_everything_of_their_moment():
+def test_look_at_changes_nothing_and_runs_last_at_its_time():
     seen = []
 
     async def says(host):
@@ -87,7 +87,7 @@ def test_looks_change_nothing_and_come_after_everything_of_their_moment():
         assert watched.digest.hexdigest() == plain.digest.hexdigest()
 
 
-def test_a_world_without_events_goes_nowhere_by_steps_and_anywhere_by_time():
+def test_an_empty_world_cannot_step_but_can_advance():
     with open_world(idle) as world:
         assert world.step()  # the program begins
         assert not world.step()
@@ -165,7 +165,7 @@ def test_two_hosts_of_one_name_are_refused():
         World({"n1": idle}, clients={"n1": idle})
 
 
-def test_a_world_that_was_buried_does_nothing_any_more():
+def test_a_world_does_nothing_after_teardown():
     with three(1) as world:
         world.advance(0.1)
         world.bury()

@@ -45,12 +45,12 @@ async def surprised(self: Scenario, client: Client) -> None:
 
 @operation()
 async def unfed(self: Scenario, client: Client, value: int) -> None:
-    """Nobody draws the value."""
+    """Take an argument that `@operation` does not draw."""
 
 
 SLIPS = {
     "a single property": ({"properties": Linearizable(Register())}, "`properties` is a list of properties, and not a Linearizable"),
-    "a class of properties": ({"properties": [Linearizable]}, "holds the class Linearizable, which is no property"),
+    "a class of properties": ({"properties": [Linearizable]}, "holds the class Linearizable, which is not a property"),
     "a mix that was not called": ({"faults": faults.kills}, r"`faults` is a mix such as .*, and not a function"),
     "a list of hosts": ({"hosts": ["n1"]}, "`hosts` maps names to programs, and is not a list"),
     "no hosts": ({"hosts": {}}, "it has no hosts"),
@@ -70,7 +70,7 @@ SLIPS = {
 
 
 @pytest.mark.parametrize("slip", SLIPS)
-def test_a_slip_is_refused_by_name_before_anything_runs(slip: str) -> None:
+def test_a_mistake_is_reported_before_anything_runs(slip: str) -> None:
     attributes, complaint = SLIPS[slip]
     with pytest.raises(ScenarioError, match=complaint):
         run(Schedule("slip", seed=1), variant(**attributes))
@@ -94,7 +94,7 @@ MISSPELT = {
 
 
 @pytest.mark.parametrize("name", MISSPELT)
-def test_an_attribute_that_is_nearly_a_declaration_is_asked_about(name: str) -> None:
+def test_a_misspelt_declaration_gets_a_suggestion(name: str) -> None:
     value, meant = MISSPELT[name]
     with pytest.raises(ScenarioError, match=f"Slip: `{name}` means nothing to a scenario: did you mean `{meant}`"):
         run(Schedule("slip", seed=1), variant(**{name: value}))
@@ -107,7 +107,7 @@ def test_a_misspelt_attribute_of_a_base_is_found_too() -> None:
 
 
 class Ordinary(Sound):
-    """Attributes of the author's own, which nobody takes for something else."""
+    """Has user attributes that must not be reported as misspellings."""
 
     names = ("n1", "n2")
     key = "x"
@@ -137,7 +137,7 @@ class Ordinary(Sound):
         """Whatever an operation is called."""
 
 
-def test_attributes_of_the_authors_own_raise_no_alarm() -> None:
+def test_user_attributes_are_not_reported() -> None:
     assert list(problems(Ordinary)) == []
 
 
@@ -147,8 +147,8 @@ def test_the_scenarios_that_come_with_killpoint_raise_no_alarm() -> None:
             assert list(problems(scenario.mutant(mutant))) == []
 
 
-def test_mutants_in_the_place_of_the_method_that_picks_one_are_refused_at_once() -> None:
-    with pytest.raises(ScenarioError, match="Slip: `mutant` is what picks a planted bug: did you mean `mutants`"):
+def test_assigning_a_mapping_to_mutant_is_rejected_at_once() -> None:
+    with pytest.raises(ScenarioError, match="Slip: `mutant` is a method of Scenario: did you mean `mutants`"):
         variant(mutant=planted(__name__, "Sound"))
 
 

@@ -1,4 +1,4 @@
-"""What a disk keeps: small cases, counted out."""
+"""Disk states after a power loss, enumerated for small cases."""
 
 import re
 from itertools import chain, combinations
@@ -18,7 +18,7 @@ def after(disk, keep):
 
 
 def outcomes(prepare):
-    """Everything that a power loss may leave, over all subsets of what was pending."""
+    """Return every state that a power loss can produce, over all subsets of the pending units."""
     fresh = DiskImage()
     prepare(fresh)
     units = range(fresh.pending)
@@ -34,7 +34,7 @@ def distinct(found):
     return [dict(files) for files in sorted({tuple(sorted(files.items())) for files in found})]
 
 
-def test_what_was_never_synced_may_be_lost_or_kept():
+def test_unsynced_data_may_be_lost_or_kept():
     def prepare(disk):
         disk.write("a", 0, b"x")
 
@@ -73,7 +73,7 @@ def test_a_synced_file_without_a_synced_name_is_lost():
     assert distinct(outcomes(prepare)) == [{}, {"a": b"x"}]
 
 
-def test_what_was_synced_with_its_name_is_there():
+def test_synced_data_with_a_synced_name_survives():
     def prepare(disk):
         disk.write("a", 0, b"x")
         disk.fsync("a")
@@ -109,7 +109,7 @@ def test_overwriting_in_place_tears():
     ]
 
 
-def test_replacing_a_file_as_one_should_leaves_the_old_or_the_new_and_nothing_else():
+def test_a_safe_replace_leaves_either_the_old_or_the_new_file():
     def prepare(disk):
         disk.write("a", 0, b"old")
         disk.fsync("a")
@@ -188,7 +188,7 @@ def test_syncing_a_directory_leaves_names_in_others_pending():
     assert set(after(disk, "none")) == {"e/b"}
 
 
-def test_a_durable_rename_takes_along_what_it_builds_on_and_no_more():
+def test_a_durable_rename_persists_only_its_prerequisites():
     disk = DiskImage()
     for name in ("d/a", "d/b", "f/c"):
         disk.write(name, 0, name.encode())
@@ -248,7 +248,7 @@ def test_syncing_everything_syncs_names_and_contents():
     assert after(disk, "none") == {"d/a": b"a"}
 
 
-def test_what_has_its_place_fits_on_a_full_disk():
+def test_overwriting_succeeds_on_a_full_disk():
     disk = DiskImage()
     disk.write("a", 0, bytes(100))
     inode = disk.file("a")
@@ -268,7 +268,7 @@ def test_truncation_extends_with_zeros():
     assert disk.read("a") == b"ab\0\0\0"
 
 
-def test_the_forms_of_keeping():
+def test_each_form_of_keep_selects_its_units():
     def files(keep):
         disk = DiskImage()
         for number in range(4):
@@ -299,7 +299,7 @@ def test_an_empty_write_creates_the_file_and_no_more():
 
 
 @pytest.mark.parametrize(("operation", "arguments"), [("write", ("a", -1, b"x")), ("truncate", ("a", -1))])
-def test_there_is_nothing_before_the_beginning_of_a_file(operation, arguments):
+def test_a_negative_offset_is_rejected(operation, arguments):
     disk = DiskImage()
     disk.write("a", 0, b"abc")
     with pytest.raises(ValueError, match=r"file 'a' has nothing at offset -1"):
@@ -311,7 +311,7 @@ def test_there_is_nothing_before_the_beginning_of_a_file(operation, arguments):
     ("operation", "arguments"),
     [("read", ()), ("size", ()), ("truncate", (0,)), ("fsync", ()), ("rename", ("b",)), ("remove", ())],
 )
-def test_what_is_not_there_is_not_found(operation, arguments):
+def test_a_missing_file_raises_file_not_found(operation, arguments):
     with pytest.raises(FileNotFoundError, match="No such file or directory: 'gone'"):
         getattr(DiskImage(), operation)("gone", *arguments)
 
@@ -328,7 +328,7 @@ def test_directories_exist_as_soon_as_a_file_is_in_them():
     assert disk.files() == {"b": 0, "d/e/y": 0, "d/x": 0, "dd": 0}
 
 
-def test_after_a_power_loss_the_disk_goes_on_from_what_it_kept():
+def test_the_surviving_state_is_durable_after_a_power_loss():
     disk = DiskImage()
     disk.write("a", 0, b"one")
     disk.fsync("a")
@@ -351,7 +351,7 @@ def test_after_a_power_loss_the_disk_goes_on_from_what_it_kept():
 @example("units:1,,2")
 @example("prefix:٣")
 @example("subset:1_0")
-def test_every_text_says_what_to_keep_or_is_refused_by_a_sentence(keep):
+def test_any_keep_string_is_parsed_or_rejected_with_a_message(keep):
     disk = DiskImage()
     disk.write("a", 0, b"x" * 2000)
     if re.fullmatch(r"none|all|zeros|(zeros|prefix|subset):\d{1,18}|units:(\d{1,18}(,\d{1,18})*)?", keep, re.ASCII):
@@ -361,7 +361,7 @@ def test_every_text_says_what_to_keep_or_is_refused_by_a_sentence(keep):
         assert 0 <= disk.power_loss(keep)[0] <= 5
     else:
         for refuses in (parse_keep, disk.power_loss):
-            with pytest.raises(ValueError, match="does not say what a power loss keeps: none, all, zeros, zeros:N, prefix:N, ") as caught:
+            with pytest.raises(ValueError, match="is not a valid `keep`; use none, all, zeros, zeros:N, prefix:N, ") as caught:
                 refuses(keep)
             assert len(str(caught.value)) < 400
         assert disk.pending == 5
@@ -370,7 +370,7 @@ def test_every_text_says_what_to_keep_or_is_refused_by_a_sentence(keep):
 # -- behind the Host protocol -------------------------------------------------------------------------
 
 
-def test_a_program_finds_what_the_image_holds():
+def test_a_program_reads_the_files_of_the_disk_image():
     async def program(host):
         disk = host.disk
         await disk.write("d/a", b"hello")
@@ -447,7 +447,7 @@ def test_a_buffer_that_changes_after_the_write_does_not_change_the_file():
 
 
 @pytest.mark.parametrize("how", ["append", "write", "truncate"])
-def test_a_disk_that_is_full_says_so_and_has_room_again_when_something_is_removed(how, monkeypatch):
+def test_a_full_disk_raises_enospc_until_a_file_is_removed(how, monkeypatch):
     piece = 1000
     monkeypatch.setattr("killpoint.sim.disk.CAPACITY", 4 * piece)
 

@@ -24,7 +24,7 @@ class Unit:
 
 
 class Oracle:
-    """Files are numbers; a state is what the units, applied in order to nothing, leave."""
+    """A reference model that computes a state by applying the surviving units in order.  Files are identified by number."""
 
     def __init__(self):
         self.units = []

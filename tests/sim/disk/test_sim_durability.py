@@ -1,4 +1,4 @@
-"""What system calls make durable, and what they can do on a full disk: as ext4 does it."""
+"""The durability of system calls, and their behaviour on a full disk, follow ext4."""
 
 import errno
 import os
@@ -110,7 +110,7 @@ def test_a_synchronous_write_fails_as_syncing_does():
     def write():
         with pytest.raises(OSError, match="Input/output error"):
             opened_with(os.O_SYNC)()
-        os.sync()  # which tells nobody
+        os.sync()  # reports no error
 
     assert left_by(write, fault=FsyncError(target="n1", duration=1.0)) == {"wal": b""}
     assert left_by(opened_with(os.O_SYNC), fault=LostFsync(target="n1", duration=1.0)) == {"wal": b""}
@@ -123,7 +123,7 @@ def outcome(act):
         return errno.errorcode[error.errno]
 
 
-def test_on_a_full_disk_only_what_needs_space_fails():
+def test_only_operations_that_need_space_fail_on_a_full_disk():
     """The same calls in the same order on an ext4 that is full give the same, except for where the short write ends."""
     found = {}
 
@@ -176,7 +176,7 @@ def test_holes_are_found_and_take_no_space():
     assert found == {"places": [12288, 0, 16384, "ENXIO", "ENXIO"], "blocks": 8, "nonsense": "EINVAL"}
 
 
-def test_a_write_that_the_disk_has_no_room_for_is_half_done(monkeypatch):
+def test_a_write_that_does_not_fit_is_partial(monkeypatch):
     monkeypatch.setattr("killpoint.sim.disk.CAPACITY", 10_000)
     found = {}
 

@@ -1,4 +1,4 @@
-"""What system calls leave after a power loss under each persistence model, and how they meet a failing disk."""
+"""System calls under each persistence model, with power losses and disk faults."""
 
 import contextlib
 import errno
@@ -236,7 +236,7 @@ def error_of(call, *args):
 
 
 def during(fault, program, seed=0):
-    """Return what a program observes.  The fault lasts from 0.5 s to 1.5 s."""
+    """Return the program's observations.  The fault lasts from 0.5 s to 1.5 s."""
     with open_world(program, idle, seed=seed) as world:
         world.advance(0.5)
         fault(target="n1", duration=1.0).strike(world)

@@ -1,4 +1,4 @@
-"""Real SQLite on a host's simulated disk: what it promises holds there, what it does not is seen to fail, and it is the same twice."""
+"""Real SQLite on a simulated disk gives exactly its documented guarantees, deterministically."""
 
 import gc
 import importlib.util
@@ -29,12 +29,12 @@ def crashes(world):
 
 
 @pytest.mark.parametrize("mode", power_loss.DOCUMENTED, ids=" ".join)
-def test_power_losses_do_what_sqlite_says_of_each_mode(mode):
+def test_each_sqlite_mode_gives_its_documented_durability(mode):
     count = power_loss.torture(*mode, losses=12, transactions=30)
     assert power_loss.holds(power_loss.DOCUMENTED[mode], count), count
 
 
-def test_a_run_with_sqlite_is_the_same_twice_and_another_under_another_seed():
+def test_a_sqlite_run_is_deterministic_and_depends_on_the_seed():
     async def program(host):
         connection = sqlite.connect(FILE)
         assert connection.execute("PRAGMA journal_mode=WAL").get == "wal"
@@ -100,7 +100,7 @@ def test_two_connections_of_a_host_see_each_other_and_wait_for_each_other(journa
         assert sorted(world.machines["n1"].disk.files()) == ["var/lib/app.db"]
 
 
-def test_a_killed_process_leaves_what_it_committed_and_no_locks():
+def test_a_kill_keeps_commits_and_releases_locks():
     async def program(host):
         connection = sqlite.connect(FILE)
         assert connection.execute("PRAGMA journal_mode=WAL").get == "wal"
@@ -158,7 +158,7 @@ def test_a_log_that_a_killed_process_made_is_durable_with_the_next_commit():
         ("delete", FsyncError(target="n1"), apsw.IOError),
     ],
 )
-def test_trouble_with_the_disk_is_an_error_of_sqlite_and_passes(fault, error, journal, capfd):
+def test_a_disk_fault_is_a_transient_sqlite_error(fault, error, journal, capfd):
     async def program(host):
         connection = sqlite.connect(FILE)
         assert connection.execute(f"PRAGMA journal_mode={journal}").get == journal
@@ -184,7 +184,7 @@ def test_trouble_with_the_disk_is_an_error_of_sqlite_and_passes(fault, error, jo
     assert capfd.readouterr().err == ""
 
 
-def test_outside_of_hosts_it_is_a_real_file(tmp_path):
+def test_connect_opens_a_real_file_outside_hosts(tmp_path):
     connection = sqlite.connect(str(tmp_path / "real.db"))
     connection.execute("CREATE TABLE t(x)")
     connection.close()

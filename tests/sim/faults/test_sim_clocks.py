@@ -1,4 +1,4 @@
-"""Clocks that are wrong: what each kind does to the wall clock and to the monotonic one, and a bug that each of both finds."""
+"""The effects of clock faults on the wall and monotonic clocks, and bugs that they expose."""
 
 import time
 from itertools import pairwise
@@ -31,7 +31,7 @@ async def reads(host):
 
 
 def under(fault, *, seconds=3.0):
-    """What a host sees whose clock is struck after a second; (world's time, what it saw), once per wake-up."""
+    """Inject a clock fault after one second.  Return (world time, the host's readings) for each wake-up."""
     with open_world(reads, idle, trace=True) as world:
         world.advance(1.0)
         assert fault.strike(world).effect == "struck"
@@ -40,7 +40,7 @@ def under(fault, *, seconds=3.0):
         return list(zip(times, world.machines["n1"].observed["seen"], strict=True))
 
 
-def test_a_clock_that_nothing_struck_is_right():
+def test_a_clock_without_faults_is_correct():
     with open_world(reads, idle) as world:
         world.advance(2.0)
         assert {one == two == three for one, two, three in world.machines["n1"].observed["seen"]} == {True}
@@ -54,7 +54,7 @@ def test_a_skewed_wall_clock_is_wrong_and_then_right(seconds):
     assert {round(wall - own, 3) for at, (own, _, wall) in seen if at < 0.95 or at > 2.05} == {0.0}
 
 
-def test_a_jump_stays():
+def test_a_clock_jump_is_permanent():
     seen = under(ClockJump(target="n1", seconds=-100.0))
     assert {round(wall - own, 3) for at, (own, _, wall) in seen if at > 1.05} == {-100.0}
 
@@ -65,7 +65,7 @@ def test_a_strobing_clock_is_sometimes_right():
     assert {round(wall - own, 3) for at, (own, _, wall) in seen if at > 2.55} == {0.0}
 
 
-def test_a_frozen_wall_clock_stands_still_and_time_outs_do_not():
+def test_freezing_the_wall_clock_does_not_stop_timeouts():
     seen = under(ClockFreeze(target="n1", duration=1.0))
     assert {wall for at, (_, _, wall) in seen if 1.05 < at < 1.95} == {1.0}
     assert {round(wall - own, 3) for at, (own, _, wall) in seen if at > 2.05} == {0.0}
@@ -111,7 +111,7 @@ def test_a_clock_that_begins_to_drift_while_its_host_runs_wakes_it_by_the_new_ra
     assert woken == [pytest.approx(1.0 + 9.0 / rate, abs=0.01)]
 
 
-def test_a_drift_outlives_its_program_and_time_outs_of_requests_are_the_hosts():
+def test_drift_survives_a_restart_and_affects_request_timeouts():
     async def asks(host):
         try:
             await host.request("n2", "anybody?", timeout=1.0)
@@ -130,7 +130,7 @@ def test_a_drift_outlives_its_program_and_time_outs_of_requests_are_the_hosts():
         assert world.machines["n1"].observed["gave_up"]
 
 
-def test_a_dead_hosts_clock_cannot_be_struck_and_bad_parameters_are_refused():
+def test_clock_faults_skip_dead_hosts_and_reject_bad_parameters():
     with open_world(idle, idle) as world:
         world.kill(world.machines["n1"])
         assert ClockSkew(target="n1").strike(world).effect == "nothing"
@@ -145,7 +145,7 @@ def test_a_dead_hosts_clock_cannot_be_struck_and_bad_parameters_are_refused():
             bad()
 
 
-def test_every_kind_is_drawn_and_survives_its_file():
+def test_every_kind_is_drawn_and_round_trips_through_a_file():
     random, cast = Random(1), Cast(("n1", "n2"))
     kinds = dict(faults.clocks())
     assert set(kinds) == {kind.kind() for kind in (ClockSkew, ClockJump, ClockStrobe, ClockFreeze, ClockDrift)}
@@ -161,7 +161,7 @@ def test_every_kind_is_drawn_and_survives_its_file():
 
 
 async def tells(host):
-    """Both clocks when its program begins, and what passes on them until it has slept for ten seconds by the monotonic one."""
+    """Report both clocks at the start, and how far they advance during a ten-second sleep."""
     begins = trio.current_time(), time.monotonic()
     host.observe(own=begins[0], monotonic=begins[1])
     until = time.monotonic() + 10.1
@@ -229,7 +229,7 @@ def test_a_host_that_blocks_while_its_clock_drifts_wakes_in_time(rate):
 
 
 class Leaseholder(Scenario):
-    """A server says until when a lease lasts by its own clock, and a client compares that with its own."""
+    """A server grants a lease by its own clock, and a client compares the expiry with the client's clock."""
 
     @operation()
     async def lease(self, client):
@@ -245,7 +245,7 @@ async def lessor(host):
 Leaseholder.hosts = {"n1": lessor}
 
 
-def test_comparing_clocks_of_two_hosts_fails_at_once_and_schedules_without_an_uptime_are_as_they_were():
+def test_clocks_of_two_hosts_differ_unless_the_schedule_has_no_uptime():
     schedule = generate(Leaseholder, 1, 0).replace(actions=(Call(1.0, "c1", "lease"),))
     assert schedule.uptime == UPTIME
     assert run(schedule, Leaseholder).failure is not None
@@ -258,7 +258,7 @@ def test_comparing_clocks_of_two_hosts_fails_at_once_and_schedules_without_an_up
 
 
 @pytest.mark.parametrize("wrong", ["-1", "2000000000", '"long"', "0.5"])
-def test_an_uptime_that_cannot_be_is_refused(wrong):
+def test_an_invalid_uptime_is_rejected(wrong):
     text = encode(Schedule(scenario="x", seed=1, uptime=5)).replace('"uptime": 5', f'"uptime": {wrong}')
     with pytest.raises(ScheduleError, match=r"here, line 7: .*uptime"):
         decode(text.encode(), "here")
@@ -280,7 +280,7 @@ class StoodStillError(Exception):
 
 
 async def stamps(host):
-    """Orders what it does by the wall clock."""
+    """Order events by the wall clock."""
     last = 0.0
     while True:
         now = time.time()
@@ -332,7 +332,7 @@ class Leased(Clocked):
         ("clock-drift", Leased, ExpiredError),
     ],
 )
-def test_a_system_that_trusts_its_clocks_is_found_by_the_kind_that_denies_it(kind, scenario, error):
+def test_each_clock_fault_breaks_a_system_that_trusts_its_clocks(kind, scenario, error):
     mix = FaultMix([(name, draw) for name, draw in faults.clocks() if name == kind])
     scenario = type(scenario.__name__, (scenario,), {"faults": mix})
     quiet = [generate(scenario, 5, number).replace(noise=Noise(), uptime=0) for number in range(40)]

@@ -1,4 +1,4 @@
-"""Hosts that join and leave, and deployments: who runs what, who knows whom, and what the budget says."""
+"""Adding hosts, removing hosts and rolling restarts: versions, peers and the budget."""
 
 from contextlib import suppress
 from functools import partial
@@ -19,7 +19,7 @@ from killpoint.sim.validation import validated
 
 
 async def node(version, host):
-    """Says what it is, and counts its beginnings on its disk."""
+    """Report the version, and count the starts on disk."""
     begun = b""
     with suppress(OSError):
         await host.disk.append("begun", version.encode())
@@ -75,7 +75,7 @@ def observed(begun, name):
     return begun.world.machines[name].observed
 
 
-def test_a_spare_host_runs_from_when_it_is_added_and_later_beginnings_know_of_it():
+def test_an_added_spare_starts_and_becomes_a_peer_of_later_incarnations():
     begun = session()
     begun.advance_to(0.9)
     assert not begun.world.machines["n4"].alive
@@ -98,7 +98,7 @@ def test_a_spare_host_runs_from_when_it_is_added_and_later_beginnings_know_of_it
     ]
 
 
-def test_a_spare_that_nobody_adds_never_runs():
+def test_an_unused_spare_never_runs():
     begun = session()
     begun.calm()
     assert [name for name, machine in begun.world.machines.items() if machine.alive] == ["n1", "n2", "n3", "c1"]
@@ -137,7 +137,7 @@ def test_a_deployment_restarts_one_after_the_other_with_the_new_version_on_the_o
     assert kills == [(kind, host) for host in ("n1", "n2", "n3") for kind in ("kill", "restart")]
 
 
-def test_a_deployment_can_be_rolled_back_and_what_is_left_of_it_happens_before_the_calm():
+def test_a_rolling_restart_rolls_back_and_finishes_before_recovery():
     begun = session((1.0, RollingRestart(version="second", gap=0.2, downtime=0.05, duration=1.0)))
     begun.advance_to(1.9)
     assert [observed(begun, name)["version"] for name in ("n1", "n2", "n3")] == ["2"] * 3
@@ -157,27 +157,27 @@ def test_deployments_that_overlap_are_over_when_faults_have_ended():
     assert not [event for event in history if isinstance(event, Incident) and event.kind == "kill" and event.time > calm.time]
 
 
-def test_a_deployment_spares_hosts_that_are_needed():
+def test_a_rolling_restart_respects_the_budget():
     begun = session((0.5, RemoveHost(target="n3")), (1.0, RollingRestart(gap=0.2)), budget="quorum-safe")
     begun.advance_to(3.0)
     assert [begun.world.machines[name].incarnation for name in ("n1", "n2", "n3")] == [1, 1, 1]
 
 
-def test_a_version_that_there_is_not_does_nothing_and_a_plain_restart_needs_none():
+def test_an_unknown_version_does_nothing_and_a_plain_restart_needs_none():
     begun = session((1.0, RollingRestart(version="third")), (2.0, RollingRestart(gap=0.1)))
     begun.advance_to(4.0)
     assert [observed(begun, name)["begun"] for name in ("n1", "n2", "n3")] == [b"11"] * 3
     assert [strike.effect for strike in begun.finish().strikes] == ["nothing", "struck"]
 
 
-def test_parameters_that_mean_nothing_are_refused():
+def test_invalid_parameters_are_rejected():
     with pytest.raises(ValueError, match=r"gap is 0.0: it must be above 0"):
         RollingRestart(gap=0.0)
     with pytest.raises(ValueError, match="downtime is inf"):
         RollingRestart(downtime=float("inf"))
 
 
-def test_what_is_wrong_with_versions_and_spares_is_said():
+def test_invalid_versions_and_spares_are_reported():
     kinds = {
         "`versions` maps names to programs by host": {"versions": ["second"]},
         "version 'second' maps names of hosts to their programs": {"versions": {"second": {"n9": node}}},
@@ -188,7 +188,7 @@ def test_what_is_wrong_with_versions_and_spares_is_said():
         assert said in str(validated(type("Wrong", (Fleet,), attributes)))
 
 
-def test_all_kinds_at_once_are_the_same_run_twice():
+def test_a_run_with_all_fault_kinds_is_deterministic():
     cast = Fleet.cast()
     kinds = list(every(cast))
 

@@ -1,4 +1,4 @@
-"""Messages and disks that say what nobody wrote, and several hosts that go down at once: what each kind does, and a bug that it finds."""
+"""Corrupt messages and disks, and faults that hit several hosts at once."""
 
 from random import Random
 from typing import ClassVar
@@ -30,7 +30,7 @@ VALUES = st.recursive(
 
 
 def shape(value):
-    """What a value is made of, without its content."""
+    """Return the structure of a value without its content."""
     if isinstance(value, tuple):
         return tuple(map(shape, value))
     if isinstance(value, dict):
@@ -40,18 +40,18 @@ def shape(value):
 
 @STEADY
 @given(VALUES, st.integers(0, 2**32))
-def test_what_is_corrupt_has_the_same_shape_and_one_part_at_most_is_other(value, number):
+def test_corruption_keeps_the_shape_and_changes_at_most_one_part(value, number):
     other = corrupted(value, number)
     assert shape(other) == shape(value)
     assert corrupted(value, number) == other
 
 
 @pytest.mark.parametrize("value", [True, 5, 2.5, "abc", b"abc", (1, "a"), {"k": 1}])
-def test_what_has_content_is_changed(value):
+def test_corruption_changes_nonempty_values(value):
     assert all(corrupted(value, number) != value for number in range(64))
 
 
-def test_a_share_of_the_messages_arrives_corrupt_and_the_same_ones_again():
+def test_a_deterministic_fraction_of_messages_is_corrupted():
     async def sender(host):
         for number in range(400):
             host.send("n2", ("number", number))
@@ -113,7 +113,7 @@ async def two_sectors(host):
     await trio.sleep_forever()
 
 
-def test_a_misdirected_write_lands_a_sector_further_and_counts_to_the_end():
+def test_a_misdirected_write_lands_one_sector_further_and_impairs_the_host():
     with open_world(two_sectors, idle, idle, tolerates=1) as world:
         world.advance(0.5)
         assert MisdirectedWrite(target="n1", duration=1.0).strike(world).effect == "struck"
@@ -125,7 +125,7 @@ def test_a_misdirected_write_lands_a_sector_further_and_counts_to_the_end():
         assert MisdirectedWrite(target="n2").strike(world).effect == "over-budget"
 
 
-def test_a_truncated_file_is_short_for_good():
+def test_file_truncation_is_permanent():
     with open_world(two_sectors) as world:
         assert TruncatedFile(target="n1").strike(world).effect == "nothing"
         world.advance(0.5)
@@ -168,7 +168,7 @@ OF_SEVERAL = [
 
 
 @pytest.mark.parametrize("fault", OF_SEVERAL, ids=lambda fault: fault.kind())
-def test_what_befalls_one_host_can_befall_several_and_ends_for_all(fault):
+def test_a_single_host_fault_can_hit_several_hosts_and_ends_for_all(fault):
     with open_world(*[idle] * 5, tolerates=2) as world:
         world.advance(0.1)
         outcome = fault.strike(world)
@@ -187,7 +187,7 @@ def test_more_hosts_than_the_system_tolerates_are_over_budget_together():
         assert Pause(target="minority").strike(world).effect == "nothing"
 
 
-def test_every_kind_is_drawn_and_survives_its_file():
+def test_every_kind_is_drawn_and_round_trips_through_a_file():
     random, cast = Random(1), Cast(("n1", "n2", "n3"))
     for _, draw in faults.corruptions() | faults.misdirected_writes() | faults.truncated_files() | faults.outages():
         for _ in range(50):
@@ -204,7 +204,7 @@ class BelievedError(Exception):
 
 
 async def believes(host):
-    """Believes what it is told, and what it reads."""
+    """Trust all messages and files without verifying them."""
     record = b"%08d" % 7 * 64
     if await host.disk.exists("log"):
         content = await host.disk.read("log")
@@ -248,7 +248,7 @@ class Believing(Scenario):
 
 
 @pytest.mark.parametrize("mix", [faults.corruptions, faults.misdirected_writes, faults.truncated_files], ids=lambda mix: mix.__name__)
-def test_a_system_that_checks_nothing_is_found_by_the_kind_that_lies(mix):
+def test_corruption_faults_break_a_system_without_checksums(mix):
     scenario = type("Believing", (Believing,), {"faults": mix()})
     quiet = [generate(scenario, 5, number).replace(noise=Noise()) for number in range(40)]
     for schedule in quiet[:10]:

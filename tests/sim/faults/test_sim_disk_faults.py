@@ -1,4 +1,4 @@
-"""Trouble with disks: what each kind does, and that each is found by a system that does not reckon with it."""
+"""The effect of each disk fault, and a bug that it exposes."""
 
 import errno
 import os
@@ -40,7 +40,7 @@ OPERATIONS = {
 
 
 def outcomes_under(fault):
-    """What each operation of a host does while its disk is in trouble: an errno, or None."""
+    """Return the errno, or None, of each disk operation during the fault."""
     found = {}
 
     async def program(host):
@@ -82,7 +82,7 @@ def test_exactly_these_operations_fail_and_change_nothing(kind, failing, number)
         assert disk.read("a") == (b"old" if kind is WriteError else b"n"), "on a full disk what was there can be overwritten and cut"
 
 
-def test_trouble_is_of_one_host_and_ends():
+def test_a_disk_fault_affects_one_host_and_ends():
     times = {}
 
     async def program(host):
@@ -103,7 +103,7 @@ def test_trouble_is_of_one_host_and_ends():
 
 
 def saved_by(program):
-    """What a program with ordinary files tells of itself while each operation of its disk takes 0.2 s."""
+    """Return the observations of a program that uses ordinary files while each disk operation takes 0.2 s."""
     with open_world(program, idle) as world:
         SlowDisk(target="n1", seconds=0.2, duration=9.0).strike(world)
         world.advance(5.0)
@@ -133,7 +133,7 @@ def test_ordinary_fsyncs_in_a_row_wait_once_for_a_slow_disk_and_stop_their_event
     assert saved_by(program) == {"synced": pytest.approx(0.2), "woke": pytest.approx(0.3)}
 
 
-def test_an_ordinary_fsync_in_a_thread_stops_nobody_else():
+def test_fsync_in_a_thread_does_not_block_the_event_loop():
     async def program(host):
         async def wake():
             await trio.sleep(0.1)
@@ -160,7 +160,7 @@ def test_ordinary_reads_and_writes_do_not_wait_for_a_slow_disk():
     assert saved_by(program) == {"content": b"content", "at": 0.0}
 
 
-def test_trouble_outlives_the_program_but_not_its_time():
+def test_a_disk_fault_survives_a_restart_and_ends_on_time():
     async def program(host):
         await trio.sleep(0.2)
         await host.disk.write("a", b"x")
@@ -234,7 +234,7 @@ def test_a_flipped_bit_is_one_bit_of_one_file_and_stays():
 
 @pytest.mark.parametrize("kind", [BitRot, TruncatedFile])
 @pytest.mark.parametrize("place", [70, 77, 100, -1])
-def test_damage_that_is_counted_from_the_end_stays_where_it_is_when_less_was_written_before(kind, place):
+def test_damage_counted_from_the_end_is_unaffected_by_earlier_writes(kind, place):
     def damage(fault, beginning):
         disk = stored(beginning)
         return fault.scar(disk, fault.choice(disk))
@@ -251,7 +251,7 @@ def test_damage_that_is_counted_from_the_end_stays_where_it_is_when_less_was_wri
     assert damage(counted, b"") == damage(counted, b"long ago") == damage(fault, b"long ago")
 
 
-def test_the_dead_and_those_nobody_is_have_no_trouble_but_their_disks_rot():
+def test_disk_faults_skip_dead_hosts_and_vacant_roles_but_bit_rot_hits_dead_hosts():
     async def program(host):
         await host.disk.write("a", b"x")
         await trio.sleep_forever()
@@ -265,7 +265,7 @@ def test_the_dead_and_those_nobody_is_have_no_trouble_but_their_disks_rot():
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_no_more_disks_are_in_trouble_than_the_system_tolerates(kind):
+def test_disk_faults_respect_the_budget(kind):
     async def program(host):
         await host.disk.write("a", b"x")
         await trio.sleep_forever()
@@ -313,7 +313,7 @@ class Careful:
 
 
 class Swallows(Careful):
-    """Goes on where writing failed."""
+    """Ignores write errors."""
 
     async def put(self, value):
         with suppress(OSError):
@@ -331,7 +331,7 @@ class Repeats(Careful):
 
 
 class TakesForMissing(Careful):
-    """Takes what cannot be read for what is not there."""
+    """Treats an unreadable file as missing."""
 
     async def load(self):
         with suppress(OSError):
@@ -339,7 +339,7 @@ class TakesForMissing(Careful):
 
 
 class InAHurry(Careful):
-    """Gives up too soon, and says that it was done."""
+    """Times out too early and reports success."""
 
     async def put(self, value):
         with trio.move_on_after(0.02):
@@ -403,7 +403,7 @@ def failing(scenario, number):
 
 
 @pytest.mark.parametrize("kind", PLANTED)
-def test_what_a_system_does_not_reckon_with_is_found_by_its_kind(kind):
+def test_each_disk_fault_breaks_a_system_that_ignores_it(kind):
     log_type, mix = PLANTED[kind]
     mix = FaultMix(pair for pair in mix if pair[0] in (kind, "power-loss", "kill"))
     scenario = type("Planted", (Store,), {"hosts": {"db": server(log_type)}, "faults": mix})

@@ -1,4 +1,4 @@
-"""The kinds of fault: what they draw, whom they aim at, and that each of them strikes in runs that are generated."""
+"""Drawing faults, resolving their targets, and injecting each kind in generated runs."""
 
 from random import Random
 
@@ -37,8 +37,8 @@ def test_every_kind_of_fault_strikes_in_some_generated_schedule_and_some_do_noth
     assert number < 60
 
 
-def test_the_dead_and_the_paused_do_nothing_in_any_generated_run():
-    """Whatever the boundary; only the rest of a step, at the very moment, still belongs to a host that is paused as it sends."""
+def test_dead_and_paused_hosts_do_nothing_in_generated_runs():
+    """The only exception is a host that is paused at a send, which finishes its current step."""
     assert sum(events_beside_the_dead_and_the_paused(number) for number in range(12)) > 1000
 
 
@@ -85,7 +85,7 @@ def test_mixes_are_joined():
     assert isinstance(mix | faults.kills(), faults.FaultMix)
 
 
-def test_a_mix_that_hides_the_module_says_so():
+def test_a_mix_that_shadows_the_faults_module_gives_a_hint():
     mix = faults.kills()
     with pytest.raises(AttributeError, match=r"no 'Pause': below `faults = .*write what needs `faults\.Pause` above"):
         _ = mix.Pause
@@ -112,28 +112,28 @@ def test_every_kind_has_a_name_of_its_own():
 @pytest.mark.parametrize(
     ("make", "sentence"),
     [
-        (lambda: PowerLoss(target="n1", keep="half"), "'half' does not say what a power loss keeps"),
-        (lambda: Partition(target="n1", shape="round"), "'round' is no shape of a partition: isolate, inbound, outbound, halves, bridge"),
+        (lambda: PowerLoss(target="n1", keep="half"), "'half' is not a valid `keep`"),
+        (lambda: Partition(target="n1", shape="round"), "'round' is not a partition shape; use isolate, inbound, outbound, halves, bridge"),
     ],
 )
-def test_faults_that_cannot_be_are_refused(make, sentence):
+def test_invalid_faults_are_rejected(make, sentence):
     with pytest.raises(ValueError, match=sentence):
         make()
 
 
-def test_a_kind_that_does_not_say_how_it_strikes_is_refused():
+def test_a_fault_without_a_strike_method_is_rejected():
     class Vague(Fault, frozen=True):
-        """Says nothing."""
+        """A fault that does not implement `strike`."""
 
     try:
-        with open_world(idle) as world, pytest.raises(TypeError, match="Vague does not say how it strikes"):
+        with open_world(idle) as world, pytest.raises(TypeError, match="Vague does not implement strike"):
             Vague().strike(world)
     finally:
         Fault.registry.pop("vague")
 
 
 async def holds(host):
-    """The role that its host's name says, with a term."""
+    """Observe the role in the host's name, with a term."""
     roles = {"n1": ("leader", 3), "n2": ("leader", 5), "n3": ("follower", 9), "n4": ("leader", 5)}
     role, term = roles[host.name]
     host.observe(role=role, term=term)
@@ -155,7 +155,7 @@ def test_a_role_means_the_live_holder_with_the_highest_term_then_by_name():
 
 
 @pytest.mark.parametrize("term", [None, "high", 2.5, ()])
-def test_a_term_that_is_no_number_counts_as_none(term):
+def test_a_non_integer_term_is_ignored(term):
     async def odd(host):
         host.observe(role="leader", term=term)
         await trio.sleep_forever()
@@ -169,7 +169,7 @@ def test_a_term_that_is_no_number_counts_as_none(term):
         assert world.resolve("leader").name == "n2"
 
 
-def test_the_keys_of_a_power_loss_tell_what_it_kept():
+def test_a_power_loss_reports_the_surviving_units():
     async def writes(host):
         await host.disk.write("a", b"x" * 1024)
         await trio.sleep_forever()
@@ -190,7 +190,7 @@ def test_one_pause_does_not_end_another():
         world.restart(machine)
         assert Pause(target="n1", duration=2.0).strike(world).effect == "struck"
         world.advance(1.0)
-        assert machine.paused  # the first one's end is not for this life
+        assert machine.paused  # the first pause belonged to the earlier incarnation
         world.advance(1.0)
         assert not machine.paused
 
@@ -205,7 +205,7 @@ def test_a_host_that_died_and_came_back_is_not_restarted_by_an_old_kill():
         assert machine.incarnation == 2
 
 
-def test_generated_schedules_only_name_what_the_scenario_has():
+def test_generated_schedules_use_only_names_of_the_scenario():
     for number in range(30):
         for action in generate(Register, 3, number).actions:
             target = getattr(getattr(action, "fault", None), "target", None)

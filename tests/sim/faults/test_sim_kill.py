@@ -1,4 +1,4 @@
-"""A kill stops a program where it stands: not one line of clean-up runs, and what still runs of its step touches nothing."""
+"""A kill stops a program at once.  No cleanup code runs, and the rest of its step has no effect."""
 
 import contextlib
 import logging
@@ -14,7 +14,7 @@ BOUNDARIES = ("send", "deliver", "disk", "disk:write", "disk:fsync", "middle")
 
 
 def full_of_cleanup(effects):
-    """A program in which every way of cleaning up is under way at any moment; `effects` collects what should never happen."""
+    """Return a program that is always inside every kind of cleanup construct.  `effects` records any cleanup that runs."""
 
     def effect(host, what):
         effects.append(what)
@@ -97,7 +97,7 @@ async def echo(host):
 
 
 def outside_of(world, name):
-    """Everything that anybody could learn of a host: what others heard of it, what it observed, what its disk holds."""
+    """Return the visible effects of a host: its delivered messages, its observations and its files."""
     machine = world.machines[name]
     return (
         [event for event in world.history if getattr(event, "host", None) != name],
@@ -144,7 +144,7 @@ def test_a_kill_at_a_boundary_leaves_no_effects(boundary, ordinal, keep):
 
 
 @pytest.mark.parametrize("boundary", BOUNDARIES)
-def test_what_was_at_the_boundary_does_not_happen(boundary):
+def test_a_kill_at_a_boundary_prevents_the_operation(boundary):
     """A boundary is crossed before it takes effect."""
     with open_world(full_of_cleanup([]), echo, trace=True) as world:
         machine = world.machines["n1"]
@@ -162,7 +162,7 @@ def test_what_was_at_the_boundary_does_not_happen(boundary):
         assert kinds == expected
 
 
-def test_the_rest_of_the_step_is_a_ghost_that_touches_nothing():
+def test_the_rest_of_a_killed_step_has_no_effect():
     steps = []
 
     async def program(host):
@@ -227,7 +227,7 @@ def test_the_rest_of_the_step_is_a_ghost_that_touches_nothing():
     assert steps[:1] == ["ghost"]
 
 
-def test_every_awaited_call_of_a_ghost_stops_it():
+def test_a_killed_task_stops_at_its_next_await():
     def calls(host):
         yield host.receive()
         yield host.request("n2", "x", timeout=1)
@@ -288,7 +288,7 @@ def test_tasks_that_were_runnable_at_the_kill_never_run():
     assert ran == ["before"]
 
 
-def test_a_message_that_was_handed_over_but_not_yet_looked_at_dies_with_its_receiver():
+def test_a_delivered_but_unread_message_is_lost_in_a_kill():
     async def receives(host):
         while True:
             host.observe(heard=(await host.receive()).body)
@@ -357,7 +357,7 @@ def test_a_boundary_in_a_phase_is_crossed_only_in_that_phase():
         assert struck == [pytest.approx(0.4)]
 
 
-def test_any_host_is_the_one_that_crosses():
+def test_the_target_any_is_the_host_that_hit_the_boundary():
     async def program(host):
         await trio.sleep(0.1 if host.name == "n3" else 0.2)
         await host.killpoint("tick")
@@ -372,7 +372,7 @@ def test_any_host_is_the_one_that_crosses():
         assert world.resolve(ANY) is None
 
 
-def test_of_two_that_wait_for_one_crossing_the_one_that_was_armed_first_strikes():
+def test_the_first_armed_fault_wins_a_shared_boundary():
     async def program(host):
         for _ in range(3):
             await trio.sleep(0.1)

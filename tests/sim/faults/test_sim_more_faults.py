@@ -1,4 +1,4 @@
-"""Partitions of the rarer shapes, links that flap, machines that come back with another disk or starve: what each kind does."""
+"""Rare partition shapes, flapping links, replaced disks, and CPU and memory starvation."""
 
 from random import Random
 from typing import ClassVar
@@ -25,12 +25,12 @@ MIXES |= faults.disk_losses() | faults.disk_swaps() | faults.slow_cpus() | fault
 
 
 def incidents(world, *kinds):
-    """What befell the world, of these kinds, in order."""
+    """Return the world's incidents of these kinds, in order."""
     return [event for event in world.history if isinstance(event, Incident) and event.kind in kinds]
 
 
 def neighbours(world, name):
-    """Whom a host hears and whom it reaches."""
+    """Return the hosts that `name` can receive from and send to."""
     hears = {peer for peer in world.system if not world.network.is_cut(peer, name)}
     reaches = {peer for peer in world.system if not world.network.is_cut(name, peer)}
     return hears, reaches
@@ -100,7 +100,7 @@ def test_a_swizzle_cuts_one_after_the_other_and_heals_in_another_order():
 
 
 async def keeper(host):
-    """Remembers on its disk how often it began, and whose disk it is."""
+    """Store the number of starts and the owner's name on disk."""
     begun = int(await host.disk.read("begun")) if await host.disk.exists("begun") else 0
     owner = (await host.disk.read("owner")).decode() if await host.disk.exists("owner") else host.name
     host.observe(begun=begun + 1, owner=owner)
@@ -114,7 +114,7 @@ async def keeper(host):
         host.observe(alive=True)
 
 
-def test_a_machine_that_lost_its_disk_begins_from_nothing_and_counts_as_impaired():
+def test_disk_loss_restarts_with_an_empty_disk_and_impairs_the_host():
     with open_world(keeper, keeper, keeper, tolerates=1) as world:
         world.advance(0.5)
         outcome = DiskLoss(target="n1", duration=0.2).strike(world)
@@ -124,7 +124,7 @@ def test_a_machine_that_lost_its_disk_begins_from_nothing_and_counts_as_impaired
         assert DiskLoss(target="n2").strike(world).effect == "over-budget"
 
 
-def test_a_machine_with_anothers_disk_finds_what_is_durable_there():
+def test_disk_swap_gives_the_durable_files_of_the_other_host():
     with open_world(keeper, keeper) as world:
         world.advance(0.5)
         assert DiskSwap(target="n1", other="n1").strike(world).effect == "nothing"
@@ -156,7 +156,7 @@ def test_a_starved_machine_gets_less_done_and_is_then_as_fast_as_before():
     assert second >= 95
 
 
-def test_a_process_is_killed_for_its_memory_as_often_as_said():
+def test_out_of_memory_kills_the_given_number_of_times():
     with open_world(keeper, keeper) as world:
         world.advance(0.5)
         OutOfMemory(target="n1", times=3, uptime=0.1, delay=0.05).strike(world)
@@ -166,7 +166,7 @@ def test_a_process_is_killed_for_its_memory_as_often_as_said():
         assert world.machines["n1"].observed["begun"] == 4
 
 
-def test_nothing_is_killed_for_its_memory_once_faults_have_ended():
+def test_out_of_memory_stops_in_the_recovery_phase():
     with open_world(keeper, keeper) as world:
         world.advance(0.5)
         OutOfMemory(target="n1", times=5, uptime=0.4, delay=0.05).strike(world)
@@ -178,7 +178,7 @@ def test_nothing_is_killed_for_its_memory_once_faults_have_ended():
         assert world.machines["n1"].alive
 
 
-def test_programs_are_told_of_the_smallest_limit_on_their_memory_and_of_its_end():
+def test_programs_see_the_smallest_active_memory_limit():
     async def accounts(host):
         while True:
             host.observe(limit=host.memory_limit)
@@ -216,11 +216,11 @@ def test_programs_are_told_of_the_smallest_limit_on_their_memory_and_of_its_end(
     ],
 )
 def test_bad_parameters_are_refused(bad):
-    with pytest.raises(ValueError, match=r"must be|is no shape|needs hosts"):
+    with pytest.raises(ValueError, match=r"must be|is not a partition shape|needs hosts"):
         bad()
 
 
-def test_every_kind_is_drawn_strikes_and_survives_its_file():
+def test_every_kind_is_drawn_injected_and_round_trips_through_a_file():
     random, cast = Random(1), Cast(("n1", "n2", "n3"))
     for _, draw in MIXES:
         effects = set()
@@ -320,7 +320,7 @@ class Trusting(Scenario):
         ("swizzle", "steady", TornError),
     ],
 )
-def test_what_a_system_takes_for_granted_is_found_by_the_kind_that_denies_it(kind, promised, error):
+def test_each_fault_breaks_a_system_that_assumes_its_absence(kind, promised, error):
     mix = FaultMix([(name, draw) for name, draw in MIXES if name == kind])
     scenario = type("Trusting", (Trusting,), {"faults": mix, "chosen_faults": True, "settings": {"promised": (promised,)}})
     quiet = [generate(scenario, 5, number).replace(noise=Noise()) for number in range(60)]

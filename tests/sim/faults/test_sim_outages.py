@@ -1,4 +1,4 @@
-"""Whether a system works again after all of it was down: asked if the scenario says that it does, and no disk is damaged for good."""
+"""Liveness is checked after a full outage if the scenario promises it and the disks are intact."""
 
 
 from killpoint import Client, Host, Inject, Scenario, Schedule, operation
@@ -8,7 +8,7 @@ from killpoint.sim.session import run
 
 
 async def hopeful(host: Host) -> None:
-    """Answers only if some other host has been up all the time: nobody begins."""
+    """Answer only if another host has stayed up, so that a full outage is fatal."""
     first = host.incarnation == 1
     await host.disk.write("name", host.name.encode())
     await host.disk.fsync("name")
@@ -24,7 +24,7 @@ async def hopeful(host: Host) -> None:
 
 
 class Waiting(Scenario):
-    """Who was restarted waits for one that was not."""
+    """A restarted host waits for one that was never restarted."""
 
     hosts = dict.fromkeys(("a", "b", "c"), hopeful)
     liveness = (Progress(),)
@@ -35,7 +35,7 @@ class Waiting(Scenario):
 
 
 class WaitingForOutages(Waiting):
-    """Says that it survives what it does not."""
+    """Falsely claims to survive outages."""
 
     survives_outages = True
 
@@ -48,14 +48,14 @@ def judged(scenario, *actions, budget="unlimited"):
 ALL_DOWN = Inject(0.5, Kill(target="all", duration=0.1))
 
 
-def test_liveness_is_asked_after_an_outage_of_all_hosts_if_the_scenario_promises_it():
+def test_liveness_is_checked_after_a_full_outage_if_the_scenario_promises_it():
     assert judged(Waiting, ALL_DOWN) is None
     assert judged(WaitingForOutages, ALL_DOWN) == "invalid"
     assert judged(WaitingForOutages) == "valid"
     assert judged(WaitingForOutages, ALL_DOWN, budget="quorum-safe") == "valid"
 
 
-def test_nothing_is_asked_of_a_system_most_of_whose_disks_are_damaged():
+def test_liveness_is_not_checked_if_most_disks_are_damaged():
     rot = [Inject(0.1, BitRot(target=host)) for host in ("a", "b")]
     assert judged(WaitingForOutages, *rot[:1], ALL_DOWN) == "invalid"
     assert judged(WaitingForOutages, *rot, ALL_DOWN) is None

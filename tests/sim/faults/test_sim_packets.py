@@ -1,4 +1,4 @@
-"""Trouble with messages: what each kind does to a host's links and to no others, and that each is found by a system that forgot it."""
+"""The effect of each packet fault on the target's links, and a bug that it exposes."""
 
 from itertools import pairwise
 from random import Random
@@ -33,7 +33,7 @@ KINDS = {kind.kind(): kind for kind in (Delay, Loss, Duplicate, Reorder, Throttl
 
 
 def counting(heard):
-    """A program that sends its peers a number every 10 ms and appends what it hears, and when, to a list."""
+    """Return a program that sends its peers a number every 10 ms and records received messages in `heard`."""
 
     async def program(host):
         async def listen():
@@ -53,7 +53,7 @@ def counting(heard):
 
 
 def heard_under(*troubles, until=1.5, seed=3):
-    """What three hosts hear if faults strike at 0.095 s: (time, sender, receiver, number)."""
+    """Inject faults at 0.095 s.  Return the messages that three hosts receive, as (time, sender, receiver, number)."""
     heard = []
     with open_world(*[counting(heard)] * 3, seed=seed) as world:
         world.advance(0.095)
@@ -67,7 +67,7 @@ def between(heard, sender, to):
     return [(number, round(time - 0.01 * number, 4)) for time, by, at, number in heard if (by, at) == (sender, to)]
 
 
-def test_links_of_other_hosts_are_not_troubled():
+def test_links_of_other_hosts_are_unaffected():
     undisturbed = [(number, 0.001) for number in range(100)]
     for kind in KINDS.values():
         heard = heard_under(kind(target="n1", duration=0.5))
@@ -77,7 +77,7 @@ def test_links_of_other_hosts_are_not_troubled():
             assert [item for item in between(heard, *link) if item[0] >= 90] == undisturbed[90:], "it has ended"
 
 
-def test_a_delay_is_as_long_as_it_says_and_its_jitter_is_random_and_never_negative():
+def test_delay_is_exact_and_jitter_is_random_and_nonnegative():
     late = dict(between(heard_under(Delay(target="n1", seconds=0.2, duration=0.5)), "n1", "n2"))
     assert {late[number] for number in range(10, 59)} == {0.201}
     uneven = [
@@ -90,7 +90,7 @@ def test_a_delay_is_as_long_as_it_says_and_its_jitter_is_random_and_never_negati
     assert len(set(uneven)) > 40
 
 
-def test_loss_and_duplication_befall_their_share():
+def test_loss_and_duplication_match_their_rates():
     assert [number for number, _ in between(heard_under(Loss(target="n1", rate=1.0, duration=0.5)), "n1", "n2") if 10 <= number < 59] == []
     some = [number for number, _ in between(heard_under(Loss(target="n1", rate=0.5, duration=0.5)), "n1", "n2") if 10 <= number < 59]
     assert 12 < len(some) < 37
@@ -105,7 +105,7 @@ def test_reordering_lets_later_messages_overtake():
     assert numbers != sorted(numbers)
 
 
-def test_a_late_copy_comes_as_late_as_it_says_and_the_original_on_time():
+def test_only_the_duplicate_is_delayed():
     heard = between(heard_under(Duplicate(target="n1", rate=1.0, seconds=0.3, duration=0.5)), "n1", "n2")
     assert [number for number, lag in heard if lag == 0.001] == list(range(100))
     copies = {number: lag for number, lag in heard if lag != 0.001}
@@ -113,7 +113,7 @@ def test_a_late_copy_comes_as_late_as_it_says_and_the_original_on_time():
     assert 0.302 <= min(copies.values()) < max(copies.values()) <= 0.322
 
 
-def test_a_share_of_the_messages_is_held_back_as_long_as_it_says_and_the_others_not_at_all():
+def test_reorder_delays_only_its_fraction_of_messages():
     heard = between(heard_under(Reorder(target="n1", rate=0.5, seconds=0.3, duration=0.5)), "n1", "n2")
     assert sorted(number for number, _ in heard) == list(range(100))
     assert {lag for _, lag in heard} == {0.001, 0.301}
@@ -122,12 +122,12 @@ def test_a_share_of_the_messages_is_held_back_as_long_as_it_says_and_the_others_
 
 @pytest.mark.parametrize("kind", [Duplicate, Reorder])
 @pytest.mark.parametrize("wrong", [{"seconds": -1.0}, {"seconds": float("nan")}, {"seconds": float("inf")}, {"rate": 2.0}])
-def test_impossible_lateness_is_refused(kind, wrong):
+def test_an_invalid_delay_is_rejected(kind, wrong):
     with pytest.raises(ValueError, match=f"{next(iter(wrong))} is "):
         kind(target="n1", **wrong)
 
 
-def test_a_narrow_link_is_a_queue():
+def test_a_throttled_link_queues_messages():
     lags = dict(between(heard_under(Throttle(target="n1", bytes_per_second=5_000.0, duration=0.5)), "n1", "n2"))
     waits = [lags[number] for number in range(10, 59)]
     assert waits == sorted(waits)
@@ -137,13 +137,13 @@ def test_a_narrow_link_is_a_queue():
     assert 0.01 < steps.pop() < 0.03
 
 
-def test_what_is_held_is_released_in_order_and_nothing_is_lost():
+def test_held_messages_are_all_released_in_order():
     heard = [(time, number) for time, by, at, number in heard_under(Hold(target="n1", duration=0.5)) if (by, at) == ("n1", "n2")]
     assert [number for _, number in heard] == list(range(100))
     assert {time for time, number in heard if 10 <= number < 60} == {0.596}
 
 
-def test_several_troubles_of_one_link_add_up_and_end_at_their_own_times():
+def test_faults_on_one_link_combine_and_end_independently():
     both = dict(
         between(heard_under(Delay(target="n1", seconds=0.1, duration=0.2), Delay(target="n1", seconds=0.03, duration=0.4)), "n1", "n2")
     )
@@ -154,7 +154,7 @@ def test_several_troubles_of_one_link_add_up_and_end_at_their_own_times():
     assert {time for time, by, at, number in held if (by, at) == ("n1", "n2") and 10 <= number < 50} == {0.496}
 
 
-def test_the_dead_and_those_nobody_is_are_not_troubled():
+def test_packet_faults_skip_dead_hosts_and_vacant_roles():
     with open_world(idle, idle) as world:
         world.advance(0.1)
         world.kill(world.machines["n1"])
@@ -179,16 +179,16 @@ def test_all_kinds_are_drawn_written_and_read():
         (lambda: Duplicate(target="n1", rate=1.5), "rate is 1.5: it must be a share"),
         (lambda: Reorder(target="n1", rate=float("nan")), "rate is nan: it must be a share"),
         (lambda: Delay(target="n1", seconds=-1.0), "seconds is -1.0: it must be above 0, and finite"),
-        (lambda: Delay(target="n1", jitter=-1.0), "jitter is -1.0: it must not be negative, and finite"),
+        (lambda: Delay(target="n1", jitter=-1.0), "jitter is -1.0: it must be finite and not negative"),
         (lambda: Throttle(target="n1", bytes_per_second=float("inf")), "bytes_per_second is inf: it must be above 0, and finite"),
     ],
 )
-def test_trouble_that_cannot_be_is_refused(make, sentence):
+def test_invalid_packet_faults_are_rejected(make, sentence):
     with pytest.raises(ValueError, match=sentence):
         make()
 
 
-def test_each_says_how_much():
+def test_descriptions_include_the_parameters():
     said = [kind(target="n1").describe() for kind in KINDS.values()]
     assert said == [
         "delay n1, 0.05 s",
@@ -218,7 +218,7 @@ class LateError(Exception):
 
 
 async def trusting(host):
-    """Counts what its peer says, and takes for granted that all of it comes once, in order and soon."""
+    """Count the peer's messages, assuming that they arrive once, in order and promptly."""
 
     async def listen():
         following, missing, seen = None, set(), set()
@@ -269,7 +269,7 @@ FOUND_BY = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_a_system_takes_for_granted_is_found_by_the_kind_that_denies_it(kind):
+def test_each_fault_breaks_a_system_that_assumes_its_absence(kind):
     scenario = type("Trusting", (Trusting,), {"faults": MIXES[kind]()})
     quiet = [generate(scenario, 5, number).replace(noise=Noise(), uptime=0) for number in range(40)]
     for schedule in quiet[:10]:
@@ -283,7 +283,7 @@ def test_what_a_system_takes_for_granted_is_found_by_the_kind_that_denies_it(kin
     assert run(small.schedule, scenario).digest == small.record.digest
 
 
-def test_what_several_troubles_add_up_to_is_the_same_number_under_every_python():
+def test_combined_delays_are_equal_on_every_python():
     """`sum` of floats rounds differently from 3.12 on; `fsum` rounds once."""
     link, disk = LinkTrouble(Noise()), DiskTroubles()
     for seconds in (0.1, 0.2, 0.3):

@@ -1,4 +1,4 @@
-"""Pausing: a host stops, its clock goes on, its messages wait."""
+"""A paused host runs no code, while its clock advances and its messages queue up."""
 
 import pytest
 import trio
@@ -16,7 +16,7 @@ def ticked(world, name="n1"):
     return [event.values["tick"] for event in world.history if hasattr(event, "values") and event.host == name]
 
 
-def test_a_paused_host_does_nothing_and_its_clock_goes_on():
+def test_a_paused_host_does_nothing_while_its_clock_runs():
     with open_world(ticks, ticks) as world:
         machine = world.machines["n1"]
         world.advance(0.25)
@@ -90,8 +90,8 @@ def test_timeouts_that_ran_out_during_a_pause_are_found_afterwards():
 
 
 @pytest.mark.parametrize("boundary", ["send", "disk", "disk:write", "point"])
-def test_pausing_within_the_hosts_own_slice_and_going_on(boundary):
-    """Time does not go back, and every task goes on where it stopped."""
+def test_a_host_can_pause_in_its_own_slice_and_resume(boundary):
+    """Time does not go back, and every task resumes where it stopped."""
 
     async def worker(host, name):
         for number in range(5):

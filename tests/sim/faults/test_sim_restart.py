@@ -1,10 +1,10 @@
-"""A program that is started again finds what the disk kept, and nothing else of the incarnation before."""
+"""A restarted program inherits only the disk from the previous incarnation."""
 
 import trio
 from sim_worlds import at_boundary, gossip, idle, open_world
 
 
-def test_a_restarted_program_begins_again_with_what_the_disk_kept():
+def test_a_restarted_program_finds_its_surviving_files():
     async def program(host):
         host.observe(begun=host.incarnation, files=tuple(await host.disk.list()))
         await host.disk.append("synced", b"x")
@@ -100,7 +100,7 @@ def test_programs_that_end_are_dead_and_can_be_restarted():
         assert machine.observed == {"done": 2}
 
 
-def test_killing_costs_the_others_nothing_but_their_messages():
+def test_a_kill_affects_other_hosts_only_through_lost_messages():
     with open_world(gossip, gossip, gossip) as world:
         world.advance(0.5)
         world.kill(world.machines["n2"])

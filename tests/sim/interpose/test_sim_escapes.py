@@ -1,4 +1,4 @@
-"""What reaches the real world although everything was done to prevent it is an error at its line, or is counted."""
+"""A call that escapes to the real system raises an error at its line, or is counted."""
 
 import ctypes
 import fcntl
@@ -24,7 +24,7 @@ MAKES_DIRECTORY = LIBC.mkdir
 
 
 def creates(*arguments):
-    return sys.modules["_io"].FileIO(*arguments)  # C code that no function of ours stands in front of
+    return sys.modules["_io"].FileIO(*arguments)  # C code that is not interposed
 
 
 def play(act, *, seconds=1.0):
@@ -60,7 +60,7 @@ def test_an_escape_is_an_error_at_its_line_and_does_not_happen(event, tmp_path, 
     (crash,), went_on, digest = play(lambda: ESCAPES[event](tmp_path))
     assert crash.detail["error"] == "EscapeError"
     assert crash.detail["message"].startswith(f"{event}(")
-    assert "this reaches the real world, and not that of n2" in crash.detail["message"]
+    assert "this call escapes from the simulated host n2" in crash.detail["message"]
     assert ("killpoint.sqlite.connect" in crash.detail["message"]) is (event == "sqlite3.connect")
     assert "test_sim_escapes.py" in crash.detail["where"]
     assert not went_on
@@ -69,7 +69,7 @@ def test_an_escape_is_an_error_at_its_line_and_does_not_happen(event, tmp_path, 
     assert play(lambda: ESCAPES[event](tmp_path))[2] == digest
 
 
-def test_with_a_warning_it_happens_and_is_told_of_once_per_place(tmp_path, monkeypatch):
+def test_the_warn_policy_allows_an_escape_and_records_it_once_per_line(tmp_path, monkeypatch):
     monkeypatch.setenv(VARIABLE, "warn")
     (escape,), went_on, _ = play(lambda: [sqlite3.connect(tmp_path / "x.db").close() for _ in range(3)])
     assert went_on
@@ -88,7 +88,7 @@ def test_with_a_warning_it_happens_and_is_told_of_once_per_place(tmp_path, monke
         lambda: os.listdir(os.path.dirname(os.__file__)),
     ],
 )
-def test_reading_importing_and_databases_in_memory_are_no_escapes(act, monkeypatch):
+def test_reading_code_imports_and_in_memory_databases_are_not_escapes(act, monkeypatch):
     monkeypatch.delenv(VARIABLE, raising=False)
     sys.modules.pop("wave", None)
     incidents, went_on, _ = play(act)
@@ -96,7 +96,7 @@ def test_reading_importing_and_databases_in_memory_are_no_escapes(act, monkeypat
 
 
 @pytest.mark.parametrize("elsewhere", [False, True])
-def test_keeping_what_was_compiled_is_no_escape_wherever_it_is_kept(elsewhere, tmp_path, monkeypatch):
+def test_writing_bytecode_caches_is_not_an_escape(elsewhere, tmp_path, monkeypatch):
     monkeypatch.delenv(VARIABLE, raising=False)
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
     monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path / "compiled") if elsewhere else None)

@@ -1,4 +1,4 @@
-"""What the standard library does while a host runs: its own clock, entropy, files, names; and real again outside of hosts."""
+"""The standard library's clocks, entropy, files and names are simulated inside hosts and real outside them."""
 
 import asyncio
 import builtins
@@ -38,7 +38,7 @@ def play(*programs, seed=0, seconds=60.0):
 
 
 def observed(program, seed=0):
-    """What a program observed, in a world of its own."""
+    """Run a program in a new world and return its observations."""
     world = play(program, seed=seed)
     assert [event.detail["message"] for event in world.trace if event.kind == "crash"] == []
     return world.machines["n1"].observed
@@ -67,7 +67,7 @@ def test_every_clock_of_the_standard_library_is_the_hosts():
     assert observed(program) == {"done": True}
 
 
-def test_a_host_that_blocks_stands_still_and_others_go_on():
+def test_a_blocking_call_pauses_only_its_host():
     async def blocks(host):
         await trio.sleep(1)
         before = time.monotonic()
@@ -107,7 +107,7 @@ async def draws(host):
     host.observe(drawn=drawn, after=random.random(), seeded=random.Random(5).random())
 
 
-def test_what_is_drawn_depends_on_the_seed_and_on_nothing_else():
+def test_random_numbers_depend_only_on_the_seed():
     first = observed(draws, seed=1)
     random.random()
     assert observed(draws, seed=1) == first
@@ -196,7 +196,7 @@ def test_files_are_on_the_hosts_disk_and_nowhere_else(tmp_path):
         (lambda: open(1_234_567), OSError),
     ],
 )
-def test_what_fails_on_a_real_disk_fails_here(attempt, error):
+def test_file_errors_match_a_real_disk(attempt, error):
     async def program(host):
         with pytest.raises(error):
             attempt()
@@ -205,7 +205,7 @@ def test_what_fails_on_a_real_disk_fails_here(attempt, error):
     assert observed(program) == {"done": True}
 
 
-def test_what_was_not_synced_is_lost_with_the_power_and_what_was_is_not():
+def test_a_power_loss_loses_only_unsynced_data():
     async def program(host):
         if host.incarnation > 1:
             host.observe(kept=open("/synced").read(), lost=os.path.exists("/loose"))
@@ -227,12 +227,12 @@ def test_what_was_not_synced_is_lost_with_the_power_and_what_was_is_not():
     world.kill(world.machines["n1"], keep="none")
     world.restart(world.machines["n1"])
     world.advance(1)
-    # The directory's sync took the name of the file that was not synced along; its content was not.
+    # Syncing the directory made the name of the unsynced file durable, but not its content.
     assert world.machines["n1"].observed == {"kept": "synced", "lost": True}
     assert world.machines["n1"].disk.read("loose") == b""
 
 
-def test_what_a_program_was_killed_before_syncing_can_be_synced_by_the_next():
+def test_the_next_incarnation_can_sync_unsynced_data():
     async def program(host):
         with open("/log", "ab") as file:
             if host.incarnation == 1:
@@ -258,7 +258,7 @@ def test_what_a_program_was_killed_before_syncing_can_be_synced_by_the_next():
         assert machine.observed == {"content": b"hello"}
 
 
-def test_what_stays_in_a_buffer_dies_with_its_process():
+def test_a_kill_loses_buffered_data():
     async def program(host):
         if host.incarnation == 1:
             file = open("/buffered", "w")
@@ -275,9 +275,9 @@ def test_what_stays_in_a_buffer_dies_with_its_process():
     assert world.machines["n1"].disk.read("buffered") == b""
 
 
-def test_the_code_that_runs_can_be_read_and_not_written():
+def test_source_files_are_readable_but_not_writable():
     async def program(host):
-        assert "def test_the_code" in open(__file__).read()
+        assert "def test_source_files" in open(__file__).read()
         assert pathlib.Path(pathlib.__file__).exists()
         assert "pathlib" in str(os.listdir(os.path.dirname(os.__file__)))
         with pytest.raises(OSError, match="No such file"):
@@ -290,7 +290,7 @@ def test_the_code_that_runs_can_be_read_and_not_written():
 # -- threads ------------------------------------------------------------------------------------------
 
 
-def test_what_is_given_to_a_thread_and_waits_for_nothing_takes_no_time():
+def test_a_thread_that_never_blocks_takes_no_virtual_time():
     async def program(host):
         before = trio.current_time()
         ident = await trio.to_thread.run_sync(threading.get_ident)
@@ -309,7 +309,7 @@ def snapshot():
     return {(module.__name__, name): id(value) for module in modules for name, value in vars(module).items() if callable(value)}
 
 
-def test_outside_of_hosts_everything_is_as_it_was():
+def test_the_standard_library_is_real_outside_hosts():
     before = snapshot()
     inside = []
 
@@ -374,7 +374,7 @@ def echoed_by_asyncio():
 @pytest.mark.parametrize(
     ("calls", "result"), [(ordinary_calls, (True, True, True)), (echoed_by_trio, b"hello"), (echoed_by_asyncio, b"hello")]
 )
-def test_other_threads_keep_their_own_while_a_world_is_driven(calls, result):
+def test_other_threads_get_the_real_standard_library(calls, result):
     seen = []
 
     async def program(host):
@@ -414,10 +414,10 @@ def test_a_world_within_a_world_has_its_own_time():
     assert observed(outer) == {"inner": EPOCH + 7, "mine": EPOCH + 1}
 
 
-# -- what interrupts a host ---------------------------------------------------------------------------
+# -- interrupts ---------------------------------------------------------------------------------------
 
 
-def test_a_signal_handler_that_interrupts_a_host_is_no_code_of_it(capfd, tmp_path):
+def test_a_real_signal_handler_runs_outside_the_host(capfd, tmp_path):
     def handler(_number, _frame):
         print("told", time.time() > 0, os.getpid() == process)
         (tmp_path / "handled").touch()
@@ -461,8 +461,8 @@ REPLACED = {
 
 
 @pytest.mark.parametrize("name", REPLACED)
-def test_exceptions_pass_whatever_was_replaced(name):
-    """An interrupt, raised at any moment, and too deep a recursion: what a callback of C code would not let through."""
+def test_exceptions_propagate_through_patched_functions(name):
+    """A ctypes callback would swallow both an asynchronous interrupt and a RecursionError."""
     call = REPLACED[name]
 
     class Interrupted(BaseException):
@@ -507,7 +507,7 @@ class Stamped:
 
 
 @pytest.mark.filterwarnings("ignore:.*utcnow:DeprecationWarning")
-def test_functions_that_a_class_has_kept_are_the_hosts_too():
+def test_functions_captured_by_a_class_are_simulated():
     async def program(host):
         stamped = Stamped()
         assert stamped.made == stamped.utc == datetime.datetime(2026, 1, 1)  # noqa: DTZ001

@@ -1,4 +1,4 @@
-"""What services that exist already do besides serving: clean up, log, lock, ask who and where they are."""
+"""Common needs of existing services: cleanup, logging, locks and information about their environment."""
 
 import asyncio
 import atexit
@@ -81,7 +81,7 @@ CLEANERS = {
 
 @pytest.mark.parametrize("clean", CLEANERS.values(), ids=CLEANERS)
 @pytest.mark.parametrize("how", ["finally", "finalizer", "garbage", "garbage of a killed one", "atexit"])
-def test_clean_up_code_of_hosts_that_are_over_leaves_the_real_disk_alone(how, clean, tmp_path, capfd):
+def test_cleanup_code_of_dead_hosts_cannot_touch_the_real_disk(how, clean, tmp_path, capfd):
     precious = tmp_path / "precious" / "app.pid"
     precious.parent.mkdir()
     precious.write_text("1")
@@ -138,7 +138,7 @@ async def configures(host):
         await trio.sleep(0.5)
 
 
-def test_a_handler_that_a_host_makes_writes_what_that_host_says_on_its_own_disk():
+def test_a_file_handler_writes_only_its_hosts_records_to_its_disk():
     digests = []
     for _ in range(2):
         world = play(logs_to("/var/log/app.log"), logs_to("/var/log/app.log"))
@@ -151,7 +151,7 @@ def test_a_handler_that_a_host_makes_writes_what_that_host_says_on_its_own_disk(
     assert digests[0] == digests[1]
 
 
-def test_log_lines_say_nothing_of_the_process_that_simulates():
+def test_log_records_do_not_leak_the_real_process():
     """Milliseconds since logging was imported, and the number of a thread, are other ones in each process."""
     form = "%(relativeCreated)d %(process)d %(thread)d %(threadName)s %(message)s"
 
@@ -174,7 +174,7 @@ def test_log_lines_say_nothing_of_the_process_that_simulates():
     assert observed(program) == found
 
 
-def test_what_a_host_does_to_the_root_logger_lasts_however_time_is_let_pass():
+def test_root_logger_changes_persist_across_steps():
     before = list(logging.getLogger().handlers), logging.getLogger().level
     digests, files = [], []
     for steps in (1, 7):
@@ -220,14 +220,14 @@ def test_functions_that_were_imported_by_name_are_the_hosts_too():
     assert gethostname_by_name() == socket.gethostname()
 
 
-def test_reading_real_files_that_are_no_code_is_an_escape(tmp_path):
+def test_reading_real_files_other_than_code_is_an_escape(tmp_path):
     (tmp_path / "secret").write_text("x")
 
     async def program(host):
         sys.modules["_io"].FileIO(str(tmp_path / "secret"))
 
     (said,) = crashes(play(program))
-    assert "this reaches the real world, and not that of n1" in said
+    assert "this call escapes from the simulated host n1" in said
 
 
 def test_archives_are_made_and_read_on_the_hosts_disk():
@@ -248,7 +248,7 @@ def test_archives_are_made_and_read_on_the_hosts_disk():
     assert observed(program) == {"names": ("a",), "bz2": b"abc", "zipped": ("a",)}
 
 
-# -- who, where, when ---------------------------------------------------------------------------------
+# -- identity and time --------------------------------------------------------------------------------
 
 
 def test_the_time_of_day_is_in_utc_wherever_the_simulator_runs(monkeypatch):
@@ -274,7 +274,7 @@ def test_the_time_of_day_is_in_utc_wherever_the_simulator_runs(monkeypatch):
         time.tzset()
 
 
-def test_a_host_is_told_its_own_name_disk_and_parent():
+def test_a_host_sees_its_own_name_disk_and_parent_process():
     async def program(host):
         usage = shutil.disk_usage("/")
         pathlib.Path("/srv/data").write_bytes(bytes(100_000))
@@ -383,7 +383,7 @@ def test_files_are_copied_by_the_kernel():
     assert observed(program) == {"copied": b"01234589"}
 
 
-# -- what there is none of ----------------------------------------------------------------------------
+# -- unsupported features -----------------------------------------------------------------------------
 
 NONE_OF = {
     "named pipes and devices": lambda: os.mkfifo("/srv/fifo"),
@@ -393,7 +393,7 @@ NONE_OF = {
 
 
 @pytest.mark.parametrize("act", NONE_OF.values(), ids=NONE_OF)
-def test_what_a_simulated_host_has_none_of_is_said_in_those_words(act, request):
+def test_unsupported_features_raise_clear_errors(act, request):
     async def program(host):
         act()
 
@@ -406,7 +406,7 @@ ASYNCIO = {"run": lambda: asyncio.run(asyncio.sleep(0)), "a coroutine": lambda: 
 
 
 @pytest.mark.parametrize("start", ASYNCIO.values(), ids=ASYNCIO)
-def test_a_program_for_asyncio_is_told_to_use_trio(start):
+def test_an_asyncio_program_gets_advice_to_use_trio(start):
     async def program(host):
         await start()
 

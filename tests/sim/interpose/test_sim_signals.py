@@ -13,7 +13,7 @@ def crashes(world):
 
 
 def noted(program, seconds=10.0):
-    """What a program notes, with the time at which it does, and how it crashed."""
+    """Run a program.  Return its timestamped notes and its crashes."""
     notes = []
 
     async def main(host):
@@ -46,7 +46,7 @@ def test_a_handler_is_called_at_once_and_in_this_host_only(send):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL, signal.SIGUSR1])
-def test_without_a_handler_the_host_dies_and_nobody_else(number):
+def test_an_unhandled_signal_kills_only_its_host(number):
     async def program(note):
         try:
             signal.raise_signal(number)
@@ -108,7 +108,7 @@ def test_alarms_ring_in_virtual_time():
     assert noted(program) == ([("ring", 0.5), ("ring", 1.5)], [])
 
 
-def test_other_processes_are_not_there():
+def test_there_are_no_other_processes_to_signal():
     async def program(note):
         os.kill(os.getpid(), 0)
         with pytest.raises(ProcessLookupError):

@@ -1,4 +1,4 @@
-"""Threads of a host: blocking calls that let the event loop go on, in virtual time."""
+"""Host threads block in virtual time while the event loop keeps running."""
 
 import gc
 import os
@@ -20,7 +20,7 @@ def crashes(world):
 
 
 def noted(program, seconds=10.0, before=lambda _world: None):
-    """What a program notes, with the time at which it does, in seconds since it began."""
+    """Run a program and return its notes, each with the seconds since its start."""
     notes = []
 
     async def main(host):
@@ -34,7 +34,7 @@ def noted(program, seconds=10.0, before=lambda _world: None):
     return notes
 
 
-def test_while_a_thread_sleeps_the_event_loop_goes_on():
+def test_the_event_loop_runs_while_a_thread_sleeps():
     async def program(note):
         async def beat():
             for number in range(3):
@@ -53,7 +53,7 @@ def test_while_a_thread_sleeps_the_event_loop_goes_on():
     assert noted(program) == [(0, 0.0), (1, 0.4), (2, 0.8), (1.0, 1.0)]
 
 
-def test_threads_sleep_side_by_side_and_as_many_as_the_limiter_lets():
+def test_threads_sleep_concurrently_up_to_the_limiter():
     async def program(note):
         limiter = trio.CapacityLimiter(2)
 
@@ -68,7 +68,7 @@ def test_threads_sleep_side_by_side_and_as_many_as_the_limiter_lets():
     assert sorted(time for _, time in noted(program)) in ([1.0, 1.5, 2.0], [0.5, 2.0, 2.5], [1.0, 2.0, 2.5], [0.5, 1.5, 2.0])
 
 
-def test_an_abandoned_thread_goes_on_and_one_that_is_not_is_waited_for():
+def test_cancellation_waits_for_a_thread_unless_it_is_abandoned():
     async def program(note):
         done = []
 
@@ -87,7 +87,7 @@ def test_an_abandoned_thread_goes_on_and_one_that_is_not_is_waited_for():
 
 
 @pytest.mark.parametrize("keep", [None, "all"])
-def test_a_killed_hosts_thread_never_goes_on(keep):
+def test_a_thread_of_a_killed_host_never_resumes(keep):
     def block():
         with open("/log", "a") as file:
             file.write("one")
@@ -137,7 +137,7 @@ def test_a_thread_calls_back_into_the_event_loop():
     assert noted(program) == [("asked", 0.0), (0.75, 0.75)]
 
 
-def test_who_is_in_no_thread_cannot_ask_from_one():
+def test_from_thread_fails_outside_a_thread():
     async def program(note):
         with pytest.raises(RuntimeError, match="this thread wasn't created by Trio"):
             trio.from_thread.run(trio.sleep, 1)
@@ -183,7 +183,7 @@ def test_threads_wait_for_locks_events_and_queues():
     assert noted(program) == [("time-out", 0.35), ("lock", 1.0), ([1, 2], 1.7)]
 
 
-def test_an_event_loop_that_waits_for_a_lock_stands_still_or_is_told():
+def test_waiting_for_a_lock_in_the_event_loop_pauses_the_host_or_raises():
     async def program(note):
         lock = threading.Lock()
         lock.acquire()
@@ -196,7 +196,7 @@ def test_an_event_loop_that_waits_for_a_lock_stands_still_or_is_told():
     assert noted(program) == [("stood still", 1.0)]
 
 
-def test_a_thread_that_never_yields_is_broken_off_and_named(monkeypatch):
+def test_the_watchdog_interrupts_and_reports_a_busy_thread(monkeypatch):
     monkeypatch.setattr(watchdog, "limit", 0.1)
 
     def spins():
@@ -213,7 +213,7 @@ def test_a_thread_that_never_yields_is_broken_off_and_named(monkeypatch):
         assert "in spins" in crash.detail["where"]
 
 
-def test_what_threads_hold_is_freed_with_their_world_and_their_clean_up_code_touches_nothing(tmp_path, capfd):
+def test_teardown_frees_blocked_threads_and_fences_their_cleanup(tmp_path, capfd):
     class Thing:
         pass
 
@@ -244,7 +244,7 @@ def test_what_threads_hold_is_freed_with_their_world_and_their_clean_up_code_tou
         assert threading.active_count() == threads, "threads are used again"
 
 
-def test_threads_that_wait_for_more_to_do_do_not_keep_the_world_that_made_them():
+def test_idle_threads_do_not_keep_their_world_alive():
     async def program(host):
         async with trio.open_nursery() as nursery:
             for _ in range(20):  # more than are there already

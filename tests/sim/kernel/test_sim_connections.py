@@ -71,7 +71,7 @@ async def reads_all(host):
 
 
 @pytest.mark.parametrize("reads", [0.0, 2.0])
-def test_whoever_reads_from_a_killed_process_gets_what_it_had_sent_and_then_the_end(reads):
+def test_the_peer_of_a_killed_process_gets_its_data_and_then_eof(reads):
     with open_world(says_half, reads_all, settings={"reads": reads}) as world:
         at_boundary(world, "n1", "half", lambda: world.kill(world.machines["n1"]))
         world.advance(5)
@@ -79,14 +79,14 @@ def test_whoever_reads_from_a_killed_process_gets_what_it_had_sent_and_then_the_
         assert world.machines["n2"].observed == seen
 
 
-def test_a_process_that_dies_as_it_sends_has_sent_nothing_and_its_peer_hears_of_the_end():
+def test_a_kill_at_a_send_delivers_only_eof():
     with open_world(says_half, reads_all, settings={"reads": 0.0}) as world:
         at_boundary(world, "n1", "send", lambda: world.kill(world.machines["n1"]), ordinal=2)
         world.advance(5)
         assert (world.machines["n2"].observed["first"], world.machines["n2"].observed["second"]) == (b"half a rep", b"")
 
 
-def test_a_killed_process_that_had_not_read_everything_resets_its_peer_which_still_reads_what_had_come():
+def test_a_kill_with_unread_data_resets_the_peer_after_earlier_data():
     async def client(host):
         sock = await connected()
         await sock.send(b"nobody reads this")
@@ -101,7 +101,7 @@ def test_a_killed_process_that_had_not_read_everything_resets_its_peer_which_sti
         assert world.machines["n2"].observed == {"first": b"half a reply", "second": "ECONNRESET", "third": b"", "peer": "ENOTCONN"}
 
 
-def test_the_kernel_of_a_killed_process_goes_on_trying_for_a_while():
+def test_the_kernel_keeps_retransmitting_after_a_kill():
     async def waits(host):
         sock = await connected()
         await sock.recv(100)
@@ -120,7 +120,7 @@ def test_the_kernel_of_a_killed_process_goes_on_trying_for_a_while():
                 assert [round(at - 1, 1) for at in sent(world, "fin")] == [0.0, 0.2, 0.6, 1.4, 3.0, 6.2, 12.6, 25.4, 51.0]
 
 
-def test_what_waits_to_be_accepted_is_reset_when_its_listener_dies_and_accepted_when_its_caller_does():
+def test_a_queued_connection_is_reset_if_the_listener_dies_but_not_if_the_client_dies():
     async def slow(host):
         listener = await listening()
         await trio.sleep(1)
@@ -148,7 +148,7 @@ def test_what_waits_to_be_accepted_is_reset_when_its_listener_dies_and_accepted_
 
 
 @pytest.mark.parametrize("down", [0.0, 3.0])
-def test_a_machine_that_has_lost_power_connects_from_its_old_port_and_the_old_connection_is_found(down):
+def test_reusing_a_port_after_a_power_loss_resets_the_stale_connection(down):
     async def server(host):
         listener = await listening()
         async with trio.open_nursery() as nursery:
@@ -245,7 +245,7 @@ def messages(world):
             yield *at, seen[at]
 
 
-def test_no_single_loss_or_repetition_changes_what_is_said():
+def test_no_single_loss_or_duplicate_changes_the_stream():
     """Every segment in turn is lost, sent twice, and sent twice with a long way for the copy."""
     with open_world(answers_and_closes, asks_once, trace=True) as world:
         world.advance(10)
@@ -278,7 +278,7 @@ def test_copies_of_a_whole_connection_do_not_make_a_second_one(late, apart):
         assert not world.machines["n1"].kernel().connections
 
 
-def test_a_listener_whose_program_is_slow_lets_few_wait_and_the_others_try_again():
+def test_a_full_accept_queue_makes_clients_retry():
     async def slow(host):
         listener = await listening(backlog=1)
         await trio.sleep(2.5)
@@ -349,7 +349,7 @@ def test_selectors_see_simulated_sockets(kind):
         assert world.machines["n1"].observed == {"closed": True}
 
 
-def test_a_thread_of_a_host_may_block_in_calls_of_sockets_and_others_go_on():
+def test_a_blocking_socket_call_in_a_thread_lets_the_host_run():
     def serve():
         with socket.create_server(("", PORT)) as listener:
             sock, _ = listener.accept()
@@ -391,7 +391,7 @@ def test_a_thread_of_a_host_may_block_in_calls_of_sockets_and_others_go_on():
         assert world.machines["n1"].observed == {"served": True}
 
 
-def test_looking_for_what_is_not_there_is_told_as_on_a_machine():
+def test_invalid_polling_raises_the_same_errors_as_linux():
     async def program(host):
         with socket.socket() as sock:
             sock.setblocking(False)
@@ -406,7 +406,7 @@ def test_looking_for_what_is_not_there_is_told_as_on_a_machine():
         host.observe(closed=tuple(poll.poll(0)) == ((number, select.POLLNVAL),))
         with pytest.raises(OSError, match="Bad file descriptor"):
             select.select([number], [], [], 0)
-        with pytest.raises(RuntimeError, match="waits with trio only"):
+        with pytest.raises(RuntimeError, match="would block the whole simulation"):
             select.select([socket.socket(type=socket.SOCK_DGRAM)], [], [])
 
     with open_world(program, idle) as world:

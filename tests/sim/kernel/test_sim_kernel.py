@@ -1,6 +1,6 @@
-"""The simulated kernel beside Linux: the same calls on loopback sockets have the same results.
+"""Calls on simulated loopback sockets give the same results as on Linux.
 
-Those of Linux stand in `linux_sockets.txt`, which `PYTHONPATH=tests/sim python tests/sim/kernel/test_sim_kernel.py` writes there.
+Linux's results are in `linux_sockets.txt`.  To record them, run `PYTHONPATH=tests/sim python tests/sim/kernel/test_sim_kernel.py`.
 """
 
 import errno
@@ -20,7 +20,7 @@ ANY = 0xFFFF
 
 
 def attempt(call):
-    """What a call returns, or which error it raises."""
+    """Return the result of a call, or its error."""
     try:
         return call()
     except OSError as error:
@@ -52,7 +52,7 @@ CALLS = {
 
 
 def talk(seed):
-    """Random calls on both ends of a connection and on the listener between them; every call with its result."""
+    """Make random calls on a listener and both ends of a connection.  Return each call with its result."""
     random, done = Random(seed), []
     with socket.socket() as listener, socket.socket() as client:
         listener.setblocking(False)
@@ -83,7 +83,7 @@ def talk(seed):
 
 
 def datagrams():
-    """What befalls datagrams and sockets that are not connected."""
+    """Exercise datagram sockets and unconnected sockets."""
     with socket.socket(type=socket.SOCK_DGRAM) as one, socket.socket(type=socket.SOCK_DGRAM) as two, socket.socket() as stream:
         for sock in (one, two, stream):
             sock.setblocking(False)
@@ -111,7 +111,7 @@ def datagrams():
 
 
 def listeners():
-    """Who may bind and listen where somebody does already."""
+    """Exercise binding and listening on a port that is in use."""
     with socket.socket() as one, socket.socket() as two, socket.socket() as three:
         for sock in (one, two):
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -124,7 +124,7 @@ def listeners():
 
 
 def in_a_host(call):
-    """What a call returns that a simulated host makes."""
+    """Make a call inside a simulated host and return its result."""
     found = []
 
     async def program(host):
@@ -141,13 +141,13 @@ def told(results):
 
 
 def asked():
-    """What is compared, by line of the file."""
+    """Return the cases to compare, one per line of the recorded file."""
     yield from (lambda seed=seed: [result for *_, result in talk(seed)] for seed in range(TALKS))
     yield lambda: list(datagrams())
     yield lambda: list(listeners())
 
 
-def test_sockets_do_what_they_do_on_linux():
+def test_sockets_behave_as_on_linux():
     lines = RECORDED.read_text(encoding="utf-8").splitlines()
     for number, (line, call) in enumerate(zip(lines, asked(), strict=True)):
         assert told(in_a_host(call)) == line, f"line {number + 1}"

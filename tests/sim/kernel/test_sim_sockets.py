@@ -1,4 +1,4 @@
-"""TCP and UDP of simulated hosts, through trio's own functions: what a program sees when nothing is wrong, and when something is."""
+"""TCP and UDP through trio's own functions, with and without faults."""
 
 import contextlib
 import errno
@@ -25,7 +25,7 @@ async def echo(host):
 
 
 def told(world, host="c"):
-    """What a host observed last."""
+    """Return a host's latest observations."""
     return world.machines[host].observed
 
 
@@ -40,7 +40,7 @@ def play(*, seconds=10.0, noise=None, before=lambda _: None, **programs):
 
 
 async def patiently(host="s", port=PORT):
-    """A connection to somebody who may not listen yet."""
+    """Connect, retrying until the server listens."""
     while True:
         try:
             return await trio.open_tcp_stream(host, port)
@@ -51,7 +51,7 @@ async def patiently(host="s", port=PORT):
 # -- nothing is wrong ---------------------------------------------------------------------------------
 
 
-def test_what_is_sent_comes_back_after_a_round_trip_and_the_end_is_the_end():
+def test_an_echo_takes_one_round_trip_and_ends_with_eof():
     async def client(host):
         stream = await patiently()
         before = trio.current_time()
@@ -65,7 +65,7 @@ def test_what_is_sent_comes_back_after_a_round_trip_and_the_end_is_the_end():
 
 
 @pytest.mark.parametrize("family", [socket.AF_INET, socket.AF_INET6])
-def test_sockets_tell_their_addresses_in_their_family(family):
+def test_sockets_report_addresses_in_their_family(family):
     async def server(host):
         listener = trio.socket.socket(family)
         await listener.bind(("", PORT))
@@ -130,7 +130,7 @@ def test_a_writer_waits_until_its_peer_reads():
     assert told(world, "s")["total"] >= CAPACITY + 1024
 
 
-def test_a_stream_arrives_whole_and_in_order_whatever_the_network_does():
+def test_a_stream_arrives_complete_and_in_order_under_noise():
     content = bytes(range(256)) * 400
 
     async def server(host):
@@ -154,7 +154,7 @@ def test_a_stream_arrives_whole_and_in_order_whatever_the_network_does():
 # -- something is wrong -------------------------------------------------------------------------------
 
 
-def test_nobody_listening_is_refused_at_once():
+def test_connecting_to_a_closed_port_is_refused_at_once():
     async def client(host):
         try:
             await trio.socket.socket().connect(("s", PORT))
@@ -167,7 +167,7 @@ def test_nobody_listening_is_refused_at_once():
     assert told(play(s=nothing, c=client)) == {"error": errno.ECONNREFUSED, "at": 0.002}
 
 
-def test_connecting_to_silence_takes_127_seconds_to_fail():
+def test_an_unanswered_connect_fails_after_127_seconds():
     async def client(host):
         sock = trio.socket.socket()
         try:
@@ -195,7 +195,7 @@ async def asks_for_ever(host):
 
 
 @pytest.mark.parametrize(("keep", "error", "at"), [(None, "BrokenResourceError", 1.0), ("all", "TooSlowError", 3.1)])
-def test_a_killed_process_ends_its_connections_and_a_dead_machine_says_nothing(keep, error, at):
+def test_a_kill_closes_connections_and_a_power_loss_is_silent(keep, error, at):
     world = World({"s": echo, "c": asks_for_ever}, uptime=0, trace=True)
     world.boot()
     world.advance(1.0)
@@ -205,7 +205,7 @@ def test_a_killed_process_ends_its_connections_and_a_dead_machine_says_nothing(k
     assert abs(told(world)["at"] - at) < 0.2
 
 
-def test_what_is_sent_over_a_cut_link_arrives_when_it_has_healed():
+def test_data_sent_over_a_cut_link_arrives_after_healing():
     async def client(host):
         stream = await patiently()
         await trio.sleep(1)
@@ -226,7 +226,7 @@ def test_what_is_sent_over_a_cut_link_arrives_when_it_has_healed():
     assert 4.5 < told(world)["at"] < 8.0
 
 
-def test_a_machine_that_has_lost_power_and_come_back_knows_no_connections():
+def test_a_rebooted_machine_has_no_connections():
     async def client(host):
         stream = await patiently()
         await trio.sleep(2)
@@ -329,8 +329,8 @@ def test_a_connection_attempt_that_is_cancelled_leaves_nothing_behind():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_connections_survive_nothing_but_are_never_wrong(seed):
-    """Under kills and cuts at any moment a client reads only what it sent, or is told that the connection broke."""
+def test_connections_may_break_but_never_corrupt_data(seed):
+    """Under kills and cuts at any moment, a client reads only the data that it sent, or gets an error."""
 
     async def client(host):
         number = 0
@@ -382,7 +382,7 @@ def test_connections_survive_nothing_but_are_never_wrong(seed):
 # -- datagrams ----------------------------------------------------------------------------------------
 
 
-def test_datagrams_arrive_or_not_and_tell_from_where():
+def test_datagrams_may_be_lost_and_carry_their_source():
     async def server(host):
         sock = trio.socket.socket(type=socket.SOCK_DGRAM)
         await sock.bind(("", PORT))
@@ -414,7 +414,7 @@ def test_datagrams_arrive_or_not_and_tell_from_where():
     assert told(play(s=server, c=client)) == expected
 
 
-# -- what is not there --------------------------------------------------------------------------------
+# -- unsupported features -----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -427,7 +427,7 @@ def test_datagrams_arrive_or_not_and_tell_from_where():
         (lambda: socket.create_connection(("93.184.216.34", 80)), "Network is unreachable"),
     ],
 )
-def test_what_a_simulated_host_does_not_have_is_said(attempt, sentence):
+def test_unsupported_socket_features_raise_clear_errors(attempt, sentence):
     async def program(host):
         attempt()
 

@@ -1,4 +1,4 @@
-"""Partial broadcasts: what is sent to several hosts at one moment reaches a bare majority, late and together."""
+"""A partial broadcast reaches a bare majority, with one common delay."""
 
 from collections import defaultdict
 from typing import ClassVar
@@ -17,7 +17,7 @@ ROUNDS = 60
 
 
 def heard_under(fault, hosts=3, whom=lambda host: host.peers):
-    """Every host sends a number to `whom` each second.  For each sender and number: who heard it, and how many seconds later."""
+    """Make every host send a number to `whom` each second.  Return the receivers and delays for each sender and number."""
     heard = defaultdict(dict)
 
     async def program(host):
@@ -53,7 +53,7 @@ def test_a_sender_that_sends_to_itself_may_be_the_one_that_misses_it():
     assert {tuple(sorted(heard["n1", number])) for number in range(ROUNDS)} == {("n1", "n2"), ("n1", "n3"), ("n2", "n3")}
 
 
-def test_a_broadcast_is_late_as_a_whole_and_no_later_than_it_says():
+def test_a_broadcast_has_one_bounded_delay():
     heard = heard_under(PartialBroadcast(target="all", seconds=0.5), hosts=5)
     assert all(len(set(receivers.values())) == 1 for receivers in heard.values())
     delays = [delay for receivers in heard.values() for delay in receivers.values()]
@@ -66,7 +66,7 @@ def test_a_message_to_one_host_is_neither_lost_nor_late():
     assert [list(receivers.values()) for receivers in heard.values()] == [[0.001]] * 3 * ROUNDS
 
 
-def test_only_a_share_of_the_targets_broadcasts_is_struck_while_it_lasts():
+def test_only_a_fraction_of_the_targets_broadcasts_is_affected():
     heard = heard_under(PartialBroadcast(target="n1", rate=0.5, duration=40.0))
     partial = [key for key, receivers in heard.items() if len(receivers) == 1]
     assert {sender for sender, _ in partial} == {"n1"}
@@ -74,7 +74,7 @@ def test_only_a_share_of_the_targets_broadcasts_is_struck_while_it_lasts():
     assert max(number for _, number in partial) < 40
 
 
-def test_who_misses_a_broadcast_does_not_depend_on_the_order_of_sending():
+def test_missed_receivers_do_not_depend_on_the_order_of_sending():
     fault = PartialBroadcast(target="all", seconds=0.1)
     assert heard_under(fault, 5) == heard_under(fault, 5, lambda host: host.peers[::-1])
 
@@ -101,12 +101,12 @@ class Polled(Scenario):
         return len(answers)
 
 
-def test_a_client_that_asks_all_hosts_is_answered_by_a_majority_also_after_the_schedule_was_filed():
+def test_a_client_broadcast_reaches_a_majority_also_after_saving_the_schedule():
     schedule = Schedule(Polled.label(), 1, (Inject(0.0, PartialBroadcast(target="all", seconds=0.1)), Call(0.1, "c1", "poll")))
     (poll,) = run(decode(encode(schedule).encode(), "a test").schedule, Polled).history.operations
     assert poll.result == 2
 
 
-def test_it_can_be_chosen_by_name_where_a_majority_leaves_somebody_out():
+def test_partial_broadcasts_are_available_with_three_or_more_hosts():
     assert list(faults.chosen("partial-broadcast", Polled.cast()).names()) == ["partial-broadcast"]
     assert "partial-broadcast" not in faults.every(faults.Cast(("a", "b"))).names()

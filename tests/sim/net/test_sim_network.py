@@ -113,8 +113,8 @@ def test_noise_is_a_function_of_the_seed():
     assert run(1) != run(2)
 
 
-def test_taking_one_thing_out_leaves_the_noise_of_everything_else():
-    """Noise is keyed by what it decides; with a stream, every later message would fare differently."""
+def test_removing_one_message_leaves_the_noise_of_the_others():
+    """Noise is keyed by message.  With a random stream, every later message would be affected."""
     noise = Noise(latency=2.0, loss=0.1, duplicate=0.1, reorder=0.1)
 
     def fates(*, without):
@@ -155,7 +155,7 @@ def test_an_override_decides_about_one_message_and_no_other():
         ]
 
 
-def test_the_dead_hear_nothing_and_the_trace_says_why():
+def test_messages_to_dead_hosts_are_dropped_and_traced():
     with open_world(numbers(3, gap=0.1), hears, trace=True) as world:
         world.advance(0.15)
         world.kill(world.machines["n2"])
@@ -172,7 +172,7 @@ def test_cuts_are_directed():
         world.network.cut([("n1", "n2")])
         assert (world.network.is_cut("n1", "n2"), world.network.is_cut("n2", "n1")) == (True, False)
         world.advance(1)
-        assert (world.network.delivered, world.network.dropped) == (0, 4)  # the programs have ended, so nobody hears
+        assert (world.network.delivered, world.network.dropped) == (0, 4)  # the programs have ended, so nothing is delivered
 
     async def both(host):
         async with trio.open_nursery() as nursery:
@@ -250,7 +250,7 @@ def test_every_shape_of_a_partition_cuts_exactly_its_links_and_heals(shape, size
             assert world.network.cuts == ()
 
 
-def test_partitions_of_others_than_system_hosts_do_nothing():
+def test_partitioning_a_non_system_host_does_nothing():
     with open_world(idle, idle, clients={"c1": idle}) as world:
         for target in ("c1", "n9", "leader"):
             assert Partition(target=target).strike(world).effect == "nothing"
@@ -266,10 +266,10 @@ def test_overlapping_partitions_end_at_their_own_times():
         assert world.network.cuts == ()
 
 
-# -- what may be sent ---------------------------------------------------------------------------------
+# -- invalid sends ------------------------------------------------------------------------------------
 
 
-def test_sending_to_nobody_is_an_error_that_names_who_there_is():
+def test_sending_to_an_unknown_host_lists_the_known_hosts():
     async def program(host):
         with pytest.raises(UnknownHost, match="n1 sends to 'n9', but this world has only n1, n2, c1"):
             host.send("n9", "x")

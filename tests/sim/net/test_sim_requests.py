@@ -1,4 +1,4 @@
-"""Requests: an answer goes to its question, once, in time, in the same life; everything else is ignored."""
+"""A reply reaches its request once, before the timeout, and in the same incarnation.  Other replies are ignored."""
 
 import pytest
 import trio
@@ -39,7 +39,7 @@ def test_an_answer_comes_back():
         assert got(world) == [("answer to a", 0.002), ("answer to b", 0.104)]
 
 
-def test_no_answer_in_time_is_too_slow_and_the_late_one_goes_to_nobody():
+def test_a_request_times_out_and_its_late_reply_is_dropped():
     with open_world(asks(("a", 0.6), ("b", 0), timeout=0.5), answers) as world:
         world.advance(5)
         assert got(world) == [("too slow", 0.5), ("answer to b", 0.602)]
@@ -84,27 +84,27 @@ def test_a_second_answer_is_ignored():
         assert got(world) == [("first", 0.002), ("first", 0.004)]
 
 
-def test_duplicated_questions_and_answers_are_answered_once():
+def test_duplicated_requests_and_replies_give_one_result():
     with open_world(asks(*[(number, 0) for number in range(50)]), answers, noise=Noise(duplicate=0.9)) as world:
         world.advance(5)
         assert [answer for answer, _ in got(world)] == [f"answer to {number}" for number in range(50)]
         assert world.network.delivered > 150
 
 
-def test_answers_to_a_former_life_are_ignored():
+def test_replies_to_an_earlier_incarnation_are_ignored():
     with open_world(asks(("a", 0.2), ("b", 0.2), timeout=1), answers) as world:
         machine = world.machines["n1"]
         world.advance(0.1)
         world.kill(machine)
         world.restart(machine)
         world.advance(0.101)
-        assert got(world) == []  # the answer to the first life's question has arrived
+        assert got(world) == []  # the reply to the first incarnation has arrived
         assert world.network.delivered >= 2
         world.advance(2)
         assert [answer for answer, _ in got(world)] == ["answer to a", "answer to b"]
 
 
-def test_a_question_to_a_dead_host_is_too_slow():
+def test_a_request_to_a_dead_host_times_out():
     with open_world(asks(("a", 0), ("b", 0)), answers) as world:
         world.kill(world.machines["n2"])
         world.advance(0.7)
@@ -143,7 +143,7 @@ def test_a_plain_message_is_answered_by_a_plain_message():
         assert got(world) == [("n2", "answer to hello")]
 
 
-def test_cancelled_questions_are_forgotten():
+def test_cancelled_requests_are_forgotten():
     async def program(host):
         for _ in range(3):
             with trio.move_on_after(0.05):
@@ -208,7 +208,7 @@ def test_a_message_cannot_be_answered_before_it_was_delivered():
 
 
 @pytest.mark.parametrize("lost", ["question", "answer"])
-def test_a_lost_question_or_answer_is_too_slow(lost):
+def test_a_lost_request_or_reply_times_out(lost):
     link = ("n1", "n2", 1, 0.0) if lost == "question" else ("n2", "n1", 1, 0.001)
     with open_world(asks(("a", 0), ("b", 0)), answers, overrides=[MessageNoise(*link, 0, drop=True)]) as world:
         world.advance(2)

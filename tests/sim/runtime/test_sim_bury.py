@@ -1,4 +1,4 @@
-"""Burying: frames are freed once the run is over, and the clean-up code in them can touch nothing and end nobody's day."""
+"""Teardown frees the hosts' frames, and their cleanup code can neither have effects nor crash the process."""
 
 import gc
 import logging
@@ -22,7 +22,7 @@ class Idle(Scenario):
 
 @pytest.fixture(autouse=True, scope="module")
 def quick_collections():
-    """Only what these tests make is looked at."""
+    """Limit garbage collections to the objects that these tests create."""
     gc.collect()
     gc.freeze()
     yield
@@ -31,12 +31,12 @@ def quick_collections():
 
 def engines():
     gc.collect()
-    gc.collect()  # what a finaliser touched is looked at once more
+    gc.collect()  # objects that a finalizer touched need a second pass
     return sum(1 for thing in gc.get_objects() if type(thing) is Engine)
 
 
 @pytest.mark.parametrize("die", ["killed", "alive"])
-def test_cleanup_code_of_buried_programs_changes_nothing(die, capfd):
+def test_cleanup_code_has_no_effect_during_teardown(die, capfd):
     ran = []
 
     async def program(host):
@@ -160,7 +160,7 @@ HARD_TO_BURY = {
 
 @pytest.mark.parametrize("how", ["buried", "killed", "dropped"])
 @pytest.mark.parametrize("program", HARD_TO_BURY.values(), ids=HARD_TO_BURY)
-def test_programs_that_are_hard_to_bury(program, how, capfd):
+def test_teardown_handles_uncooperative_programs(program, how, capfd):
     before = engines()
     world = World({"n1": program, "n2": gossip})
     world.boot()
@@ -186,7 +186,7 @@ def test_unraisable_hooks_and_warnings_are_put_back():
         assert sys.unraisablehook is hook
 
 
-def test_the_next_world_does_not_notice_the_burial_of_another():
+def test_teardown_does_not_affect_the_next_world():
     def digest(bury_after=None):
         with open_world(gossip, gossip, seed=3) as world, open_world(children, gossip, awaits_for_ever) as other:
             other.advance(0.2)
@@ -232,8 +232,8 @@ def test_five_hundred_kills_leave_nothing_behind():
     assert live() - once < 500
 
 
-def test_a_dead_host_is_small_until_it_is_buried():
-    """Frames are kept until the verdict is in; that has to stay cheap."""
+def test_a_dead_host_uses_little_memory_before_teardown():
+    """Frames are kept until the end of the run, so they must be small."""
     async def program(host):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(trio.sleep_forever)
@@ -300,7 +300,7 @@ def test_the_world_of_a_run_is_freed_with_it_and_not_by_a_later_collection():
         gc.enable()
 
 
-def test_who_has_kept_a_host_can_still_look_at_its_world():
+def test_a_retained_host_still_gives_access_to_its_world():
     kept = []
     asked(kept.append)
     (host,) = kept

@@ -1,4 +1,4 @@
-"""What hosts print and log is kept per host with its virtual time, and reaches nobody else."""
+"""Output and log records are captured per host with their virtual time, and do not reach the terminal."""
 
 import logging
 import sys
@@ -46,14 +46,14 @@ def test_lines_have_their_host_time_and_level(capfd):
     assert capfd.readouterr() == ("", "")
 
 
-def test_the_trace_holds_them_too():
+def test_the_trace_includes_log_lines():
     with open_world(talks, trace=True) as world:
         world.advance(1)
         logged = [(event.index, event.detail["message"]) for event in world.trace if event.kind == "log"]
         assert logged == [(line.index, line.text) for line in world.logs]
 
 
-def test_what_goes_to_standard_error_is_kept_as_well(capfd):
+def test_stderr_is_captured(capfd):
     async def program(host):
         print("trouble", file=sys.stderr)
         try:
@@ -68,7 +68,7 @@ def test_what_goes_to_standard_error_is_kept_as_well(capfd):
     assert capfd.readouterr() == ("", "")
 
 
-def test_exceptions_are_logged_with_what_they_say():
+def test_exceptions_are_logged_with_their_message():
     async def program(host):
         try:
             {}["k"]
@@ -96,7 +96,7 @@ def test_lines_that_are_printed_in_parts_are_whole_however_the_world_is_stepped(
         assert [line.host for line in world.logs] == ["n1", "n2"]
 
 
-def test_half_a_line_dies_with_its_program():
+def test_a_kill_discards_a_partial_line():
     async def program(host):
         print(f"begun {host.incarnation}", end="")
         await trio.sleep(0.1)
@@ -112,7 +112,7 @@ def test_half_a_line_dies_with_its_program():
 
 
 def test_a_bad_logging_call_does_not_fail_the_host():
-    """Logging never raises into the program that logs; it does not here."""
+    """As in real logging, a formatting error is not raised in the caller."""
 
     class Ugly:
         def __str__(self):
@@ -130,7 +130,7 @@ def test_a_bad_logging_call_does_not_fail_the_host():
         assert len(world.logs) == 2
 
 
-def test_what_is_printed_between_slices_goes_where_it_always_goes(capsys):
+def test_output_between_slices_is_not_captured(capsys):
     with open_world(idle) as world:
         print("before")
         world.look_at(0.5, lambda: print("looking"))
@@ -139,7 +139,7 @@ def test_what_is_printed_between_slices_goes_where_it_always_goes(capsys):
     assert capsys.readouterr().out == "before\nlooking\n"
 
 
-def test_logging_is_as_before(caplog):
+def test_logging_is_restored_after_a_run(caplog):
     logger = logging.getLogger("outside")
     with caplog.at_level(logging.INFO):
         logger.info("one")
@@ -177,7 +177,7 @@ class Chatty(Scenario):
         print("talking")
 
 
-def test_a_record_keeps_what_clients_print():
+def test_the_record_includes_client_output():
     record = run(Schedule("Chatty", 1, (call(0.1, "c1", "talk"),)), Chatty)
     assert [(line.host, line.time, line.text) for line in record.logs] == [("c1", 0.1, "talking")]
 

@@ -56,7 +56,7 @@ def controlled_watchdog(monkeypatch):
 
 
 def use_the_real_world(seen):
-    """Do what a debugger and its user do, while the watchdog finds the limit exceeded."""
+    """Act like a debugger and its user, for longer than the watchdog's limit."""
     print("at the prompt")
     logging.getLogger("prompt").info("hello")
     with socket.socket() as sock:

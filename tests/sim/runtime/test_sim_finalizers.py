@@ -25,7 +25,7 @@ from killpoint.sim.session import run
 from killpoint.sim.world import World
 
 KEPT: list[object] = []
-"""What a service keeps in a global: it survives the run."""
+"""A service's global, which outlives the run."""
 VARIABLE: ContextVar[object] = ContextVar("VARIABLE")
 TRIED: list[str] = []
 
@@ -82,7 +82,7 @@ def leaving(folder):
         KEPT.extend([Closing(folder, "global"), Closing(folder, "global-cycle", cycle=True), kept])
         weakref.finalize(plain, reach_out, folder, "call")
         weakref.finalize(KEPT[-2], reach_out, folder, "global-call")
-        temporary = tempfile.TemporaryDirectory(), tempfile.NamedTemporaryFile()  # noqa: SIM115  # its finalizer is what matters
+        temporary = tempfile.TemporaryDirectory(), tempfile.NamedTemporaryFile()  # noqa: SIM115  # this tests its finalizer
         await trio.to_thread.run_sync(lambda: KEPT.append(Closing(folder, "thread")))
         Closing(folder, "garbage", cycle=True)
         del ring
@@ -116,7 +116,7 @@ def test_no_finalizer_of_a_killed_or_a_living_host_leaves_the_simulation(tmp_pat
     run(Schedule("x", 1, (Inject(0.1, Kill(target="n1", duration=0.1)),)), scenario(tmp_path))
     assert {"variable", "plain", "cycle", "generator", "ring", "garbage"} <= set(TRIED)
     tried = len(TRIED)
-    KEPT.clear()  # what a global held is freed long after
+    KEPT.clear()  # frees the objects long after the run
     gc.collect()
     assert len(TRIED) == tried
     assert list(tmp_path.iterdir()) == []
@@ -138,7 +138,7 @@ else:
 
 
 @pytest.mark.parametrize("what", ["run", "open world"])
-def test_nor_does_one_at_the_end_of_the_process(tmp_path, what):
+def test_no_finalizer_escapes_at_interpreter_exit(tmp_path, what):
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, Path(__file__).parents[:2]))}
     command = [sys.executable, "-c", AT_EXIT, str(tmp_path), what]
     ended = subprocess.run(command, capture_output=True, text=True, env=environment, check=True)
@@ -146,7 +146,7 @@ def test_nor_does_one_at_the_end_of_the_process(tmp_path, what):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_nor_does_one_of_a_world_that_was_merely_dropped(tmp_path, capfd):
+def test_no_finalizer_escapes_from_a_dropped_world(tmp_path, capfd):
     world = World({"n1": leaving(tmp_path)})
     world.boot()
     world.advance(1.0)
@@ -156,7 +156,7 @@ def test_nor_does_one_of_a_world_that_was_merely_dropped(tmp_path, capfd):
     assert capfd.readouterr() == ("", "")
 
 
-def test_finalizers_of_everybody_else_run_as_ever(tmp_path, capfd):
+def test_finalizers_outside_hosts_run_normally(tmp_path, capfd):
     mine, called = Closing(tmp_path, "mine"), Closing(tmp_path, "called")
     generator = cleaning(tmp_path, "my-generator")
     next(generator)
@@ -203,7 +203,7 @@ def test_a_class_that_a_program_has_made_does_not_keep_its_world():
 
 async def forgets_a_file(host):
     for number in range(3):
-        # What is written leaves the buffer when nobody refers to the file any more.
+        # The buffer is flushed when the last reference to the file is dropped.
         open("notes", "a").write(str(number))  # noqa: SIM115, PTH123, ASYNC230
         await trio.sleep(0.1)
     await trio.sleep_forever()
@@ -217,7 +217,7 @@ class Forgetful(Scenario):
     async def nothing(self, client): ...
 
 
-def test_a_kill_that_strikes_while_a_file_is_freed_is_told_to_nobody(capfd):
+def test_a_kill_during_a_file_finalizer_reports_no_error(capfd):
     for ordinal in (1, 2, 3):
         kill = Inject(0.0, Kill(target="n1"), Boundary("n1", "disk:append", ordinal))
         record = run(Schedule("forgetful", 1, (kill,)), Forgetful)

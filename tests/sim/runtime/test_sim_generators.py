@@ -56,7 +56,7 @@ def test_a_dropped_generator_is_ended_by_its_own_host(ended, reference_cycle):
         ]
 
 
-def test_also_after_another_host_has_exited_in_the_same_step(ended):
+def test_a_generator_is_closed_after_another_host_exits_in_the_same_step(ended):
     async def returns(host):
         await trio.sleep(0.05)
 
@@ -112,7 +112,7 @@ def test_a_generator_of_a_killed_host_never_ends(ended, keep):
     assert kept[0]() is None
 
 
-def test_worlds_that_used_generators_are_freed_without_being_buried():
+def test_worlds_that_used_generators_are_freed_without_teardown():
     async def program(host):
         generator = generator_of([], host)
         await generator.__anext__()

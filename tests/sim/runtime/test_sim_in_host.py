@@ -1,4 +1,4 @@
-"""What an ordinary trio program finds inside a host: time, tasks, cancellation, channels, events, tokens, idleness."""
+"""Ordinary trio features inside a host: time, tasks, cancellation, channels, events, tokens and idleness."""
 
 import random
 
@@ -12,7 +12,7 @@ from killpoint.properties.history import Incident
 
 
 def play(program, *others, seconds=10.0, **options):
-    """Run a program on n1 to its end; what it returned through `notes`."""
+    """Run a program on n1 to its end and return its `notes`."""
     notes = []
 
     async def main(host):
@@ -294,7 +294,7 @@ def test_asyncio_code_inside_a_host_fails_that_host_with_its_reason():
         loop.close()
 
 
-def test_what_a_host_knows_of_itself():
+def test_a_host_exposes_its_identity():
     async def program(host, notes):
         notes.extend([host.name, host.peers, host.incarnation, dict(host.settings)])
         host.settings["batch"] = 9
@@ -337,7 +337,7 @@ def test_waiting_for_a_real_descriptor_fails_the_host_and_says_why():
         assert "test_sim_in_host.py" in crash.detail["where"]
 
 
-def test_a_sleep_ends_as_elsewhere_also_when_a_deadline_around_it_is_the_same():
+def test_sleep_matches_trio_when_an_enclosing_deadline_is_equal():
     async def program(notes):
         begin = trio.current_time()
 

@@ -1,4 +1,4 @@
-"""Programs that do odd things: the world survives each, says the same twice, and the next run does not notice."""
+"""Misbehaving programs give deterministic results and do not affect the next run."""
 
 import os
 import sys
@@ -193,7 +193,7 @@ def surroundings():
 
 
 @pytest.mark.parametrize("program", CRASHES, ids=lambda program: program.__name__)
-def test_the_world_survives_says_the_same_twice_and_names_the_culprit(program, capfd):
+def test_an_odd_program_is_reported_deterministically(program, capfd):
     digest, found, crashes, heard = play(program)
     assert heard > 10
     if CRASHES[program]:
@@ -230,7 +230,7 @@ def test_a_world_cannot_be_stepped_from_within_one_of_its_hosts():
 @pytest.mark.parametrize(
     "value", [[1], {"a": 1}, {1}, bytearray(b"x"), object(), (1, [2])], ids=lambda value: type(value).__name__
 )
-def test_what_a_host_observes_must_not_be_able_to_change(value):
+def test_observed_values_must_be_immutable(value):
     async def observes(host):
         host.observe(fine=1, state=value)
 
@@ -239,7 +239,7 @@ def test_what_a_host_observes_must_not_be_able_to_change(value):
     assert "n2 observes state, which could change afterwards" in crash.detail["message"]
 
 
-def test_another_thread_that_runs_trio_meanwhile_changes_nothing_and_notices_nothing():
+def test_trio_in_another_thread_is_independent_of_the_simulation():
     """It shares trio's random source and its threads with the world, which takes their places while it is stepped."""
     stop, counted = threading.Event(), []
 

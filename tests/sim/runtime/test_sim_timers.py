@@ -22,11 +22,11 @@ class Ringing(Timer):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_timers_ring_in_the_order_of_their_deadlines_and_then_of_when_these_were_set(seed):
+def test_timers_fire_by_deadline_then_by_order_of_setting(seed):
     random = Random(seed)
     deadlines, rung, now = OrderedDeadlines(), [], 0
     timers = [Ringing(name, rung) for name in range(random.choice([1, 3, 30]))]
-    due = {}  # what must hold: by name, the deadline and how many were set before
+    due = {}  # the model: each timer's deadline and order of setting, by name
     for turn in range(1500):
         timer = random.choice(timers)
         what = random.random()
@@ -49,7 +49,7 @@ def test_timers_ring_in_the_order_of_their_deadlines_and_then_of_when_these_were
             assert deadlines.next_deadline() == soonest
 
 
-def test_timers_that_are_always_silenced_leave_no_more_than_one_entry_each():
+def test_cancelled_timers_leave_at_most_one_heap_entry_each():
     deadlines = OrderedDeadlines()
     timers = [Ringing(name, []) for name in range(5)]
     for now in range(10_000):
@@ -59,7 +59,7 @@ def test_timers_that_are_always_silenced_leave_no_more_than_one_entry_each():
     assert len(deadlines._heap) == 5
 
 
-def test_requests_that_nobody_answers_end_when_their_time_is_up_also_after_others_with_more_time():
+def test_unanswered_requests_time_out_even_after_longer_timeouts():
     seen = []
 
     async def program(host):

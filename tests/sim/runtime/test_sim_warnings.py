@@ -1,4 +1,4 @@
-"""Warnings of hosts are lines of theirs, the same everywhere; a coroutine that was never awaited is a crash."""
+"""A host's warnings become log lines under any filter.  A coroutine that is never awaited is a crash."""
 
 import gc
 import warnings
@@ -19,7 +19,7 @@ def crashes(world):
 
 async def forgets(host):
     await host.disk.write("v", b"1")
-    host.disk.fsync("v")  # what this file is about
+    host.disk.fsync("v")  # the missing await under test
     await host.disk.write("v", b"2")
 
 
@@ -46,7 +46,7 @@ class Forgetful(Scenario):
 
 
 @pytest.mark.parametrize("action", ["ignore", "error", "default", "always", "once"])
-def test_the_run_is_the_same_under_all_filters_and_whoever_collects_warnings(action):
+def test_warning_filters_and_recorders_do_not_change_the_run(action):
     schedule = Schedule(scenario="Forgetful", seed=1, actions=(call(0.1, "c1", "ask"),))
     plain = run(schedule, Forgetful)
     with warnings.catch_warnings(record=True) as collected:
@@ -58,7 +58,7 @@ def test_the_run_is_the_same_under_all_filters_and_whoever_collects_warnings(act
     assert plain.failure.evidence.lines[1].strip() == f"at {__file__}:{line} in ask"
 
 
-def test_a_coroutine_that_is_kept_and_then_let_go_of_is_said_to_be():
+def test_a_stored_coroutine_is_reported_where_it_is_dropped():
     async def program(host):
         written = host.disk.write("v", b"1")
         await trio.sleep(0.1)
@@ -74,7 +74,7 @@ def test_a_coroutine_that_is_kept_and_then_let_go_of_is_said_to_be():
         assert "`await` is missing where it was made" in crash.detail["message"]
 
 
-def test_where_no_line_of_a_program_lets_go_the_program_is_shown():
+def test_a_coroutine_dropped_outside_user_code_is_reported_at_the_program():
     async def program(host):
         written = host.disk.write("v", b"1")
         await trio.sleep(0.1)
@@ -88,7 +88,7 @@ def test_where_no_line_of_a_program_lets_go_the_program_is_shown():
         assert crash.detail["where"] == f"{__file__}:{code.co_firstlineno} in {code.co_qualname}"
 
 
-def test_a_killed_program_is_not_blamed_for_what_it_could_not_await():
+def test_a_killed_program_is_not_blamed_for_unawaited_coroutines():
     async def program(host):
         written = host.disk.write("v", b"1")
         await trio.sleep(0.1)
@@ -112,7 +112,7 @@ async def warns(host):
 
 
 @pytest.mark.parametrize("action", ["ignore", "error", "once"])
-def test_warnings_are_lines_of_their_host_once_per_life_whatever_the_filters(action, capsys):
+def test_warnings_are_logged_once_per_incarnation_under_any_filter(action, capsys):
     with warnings.catch_warnings():
         warnings.simplefilter(action)
         for _ in range(2):
@@ -126,7 +126,7 @@ def test_warnings_are_lines_of_their_host_once_per_life_whatever_the_filters(act
     assert capsys.readouterr() == ("", "")
 
 
-def test_warnings_of_anybody_else_go_where_they_always_go():
+def test_warnings_outside_hosts_are_not_captured():
     with open_world(idle) as world:
         world.look_at(0.5, lambda: warnings.warn("a test's own", UserWarning, stacklevel=1))
         with pytest.warns(UserWarning, match="a test's own"):
@@ -144,7 +144,7 @@ async def unawaited():
     """Of a test, not of a host."""
 
 
-def test_coroutines_of_anybody_else_are_none_of_ours():
+def test_unawaited_coroutines_outside_hosts_are_not_crashes():
     with open_world(idle) as world:
         world.look_at(0.5, lambda: unawaited() and None)
         with pytest.warns(RuntimeWarning, match="unawaited"):

@@ -1,4 +1,4 @@
-"""Hosts that never stop computing, flood, or swallow what would end them: each ends with a verdict that names host and line."""
+"""A host that spins, floods or swallows interrupts gets a verdict that names the host and the line."""
 
 import ctypes
 import datetime as dt
@@ -61,7 +61,7 @@ async def computes_in_many_calls(host):
 
 
 async def swallows(host):
-    """Catches what would stop it, and goes on."""
+    """Catch every interrupt and continue."""
     number = 0
     while True:
         try:
@@ -96,7 +96,7 @@ def test_a_host_that_never_yields_is_named_with_its_line(impatient, program):
         assert world.machines["n1"].observed["heard"] > 10
 
 
-def test_whoever_was_broken_off_is_told_the_limit_and_how_to_set_another(impatient):
+def test_the_watchdog_message_names_the_limit_and_its_variable(impatient):
     with open_world(computes) as world:
         world.advance(1)
         (crash,) = [event for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
@@ -115,7 +115,7 @@ def test_the_line_of_an_endless_loop(impatient):
 
 
 def test_a_host_that_computes_for_ever_in_a_task_of_trio(impatient):
-    """The exception may land in trio's own loop, which then is beyond repair; the world is not."""
+    """The exception may break the host's trio loop, but the world must survive."""
 
     async def spins(host):
         while True:
@@ -239,8 +239,8 @@ def test_a_whole_run_ends_with_the_verdict(impatient):
     assert gc.isenabled()
 
 
-def test_the_watchdog_has_no_say_between_slices(impatient):
-    """Whoever drives the world may take his time."""
+def test_the_watchdog_ignores_time_between_slices(impatient):
+    """The caller may take any amount of real time between steps."""
     limit = threading.Event()
 
     async def program(host):
@@ -318,7 +318,7 @@ def control_c():
 
 @pytest.mark.parametrize("where", ["the program", "a task"])
 @pytest.mark.usefixtures("control_c")
-def test_control_c_belongs_to_whoever_drives_the_world(where):
+def test_ctrl_c_goes_to_the_caller_of_the_world(where):
     """It is not a crash of the host that happened to be running."""
     with open_world(gossip, interrupts(where)) as world:
         with pytest.raises(KeyboardInterrupt):
@@ -363,8 +363,8 @@ print(broken, calls[0])
 
 
 @pytest.mark.parametrize("what", ["slice", "call"])
-def test_what_is_broken_off_leaves_nothing_behind_that_hangs_a_tracer(what):
-    """Coverage and debuggers; in a process of its own, which can be given up."""
+def test_an_interrupt_leaves_no_pending_exception_that_hangs_a_tracer(what):
+    """Coverage and debuggers use tracers.  The test runs in a subprocess, which can be killed if it hangs."""
     ended = subprocess.run([sys.executable, "-c", BROKEN_OFF, what], capture_output=True, text=True, timeout=60, check=True)
     assert ended.stdout == "[True] <lambda>\n"
 
@@ -379,7 +379,7 @@ CLOCKS = {
 
 
 @pytest.mark.parametrize("name", CLOCKS)
-def test_a_host_that_waits_in_a_loop_for_what_was_replaced_is_named_like_any_other(impatient, name):
+def test_a_busy_loop_over_a_patched_function_is_reported(impatient, name):
     call = CLOCKS[name]
 
     async def waits(host):

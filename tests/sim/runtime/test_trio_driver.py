@@ -178,7 +178,7 @@ CHECKED = {
 
 
 @pytest.mark.parametrize("name", CANARIES)
-def test_canary_of_what_is_used_of_trio(name):
+def test_private_trio_names_still_exist(name):
     try:
         missing = CANARIES[name]()
     except (AttributeError, TypeError, LookupError) as error:

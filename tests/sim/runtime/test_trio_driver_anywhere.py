@@ -150,7 +150,7 @@ def explode():
     ids=["advance", "step", "run_until", "settle", "kill", "bury", "bury after a while", "look_at", "an exception"],
 )
 @pytest.mark.parametrize("collecting", [True, False])
-def test_everything_that_was_switched_is_put_back(use, collecting):
+def test_all_global_state_is_restored(use, collecting):
     was = gc.isenabled()
     (gc.enable if collecting else gc.disable)()
     logging.getLogger().setLevel(logging.ERROR)
@@ -169,7 +169,7 @@ def test_everything_that_was_switched_is_put_back(use, collecting):
 
 
 def test_a_context_of_the_driver_does_not_reach_hosts():
-    """Context variables (decimal's precision is one) of whoever steps the world would make runs differ."""
+    """The caller's context variables, such as decimal's precision, would make runs differ."""
     import contextvars
     import decimal
 
@@ -193,7 +193,7 @@ def test_a_context_of_the_driver_does_not_reach_hosts():
 
 
 def test_the_outcome_of_a_rescheduled_task_is_an_outcome():
-    """`Engine.reschedule` hands trio what its own reschedule takes."""
+    """`Engine.reschedule` accepts the same outcomes as trio's `reschedule`."""
     parked = []
     got = []
 
@@ -276,7 +276,7 @@ async def keeps_sending(host):
 @pytest.mark.parametrize(
     "program", [gossip, cancels_and_times_out, awaits_something_foreign_after_a_message, detaches], ids=lambda program: program.__name__
 )
-def test_a_step_of_ours_and_one_of_trios_loop_are_the_same(program, monkeypatch):
+def test_the_fast_path_matches_trios_loop(program, monkeypatch):
     def play():
         with open_world(program, keeps_sending, gossip, trace=True, seed=4) as world:
             world.advance(2.0)
