@@ -136,7 +136,7 @@ class _Search:
                 self._unsynced[key] = has_unsynced(machine)
             return self._unsynced[key] if key in self._unsynced else has_unsynced(machine)
 
-        world.choose_keep, world.has_unsynced = choose_keep, had_unsynced  # type: ignore[method-assign]
+        world.choose_keep, world.has_unsynced = choose_keep, had_unsynced
         try:
             with world.drive:
                 for action in schedule.actions:

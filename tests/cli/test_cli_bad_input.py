@@ -67,7 +67,7 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
         ('"value": 4', '"colour": 4', "bad.json, line 12: action 0: operation write takes value, not colour"),
         ('"value": 4', '"value": "four"', "bad.json, line 12: action 0: Expected `int`, got `str`"),
         ('"at": 0.1', '"at": 0.3', "bad.json, line 13: action 1 is at 0.2 s, before the one above it at 0.3 s"),
-        ('"at": 0.1', '"at": -1', "bad.json, line 12: action 0 is at -1.0 s, which is no virtual time of a run"),
+        ('"at": 0.1', '"at": -1', "bad.json, line 12: action 0 is at -1.0 s, but times must be at least 0 and below 1e9"),
         ('"at": 0.1', '"at": NaN', "bad.json: not a schedule: NaN is not a number that a schedule may hold"),
         (
             '"duration": 0.1',
@@ -157,7 +157,7 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
         (("explore", "nowhere.py"), "there is no file nowhere.py"),
         (("explore", "explore_scenarios.py:store"), "is not a Scenario class"),
         (("explore", REGISTER, "--out", "replicated_register.py"), "the folder replicated_register.py cannot be written to"),
-        (("explore", REGISTER, "--faults", "kil"), "no faults of the kind 'kil' can be drawn for this scenario; there are all, kill,"),
+        (("explore", REGISTER, "--faults", "kil"), "no faults of the kind 'kil' can be drawn for this scenario; choose from all, kill,"),
         (("determinism", REGISTER, "--faults", "compromise-key"), "no faults of the kind 'compromise-key' can be drawn for this scenario"),
         (("determinism", REGISTER, "--python", "nowhere"), "--python: there is no file nowhere"),
         (("run", "atlantis"), "there is no scenario 'atlantis'; installed are"),

@@ -41,7 +41,7 @@ def test_a_scenario_can_be_given_other_faults() -> None:
     assert few.mutant("ack-before-fsync") is CivicTrust.mutant("ack-before-fsync")
     assert (few.label(), few.code_digest()) == (CivicTrust.label(), CivicTrust.code_digest())
     assert with_faults(CivicTrust, None) is CivicTrust
-    with pytest.raises(FaultError, match="no faults of the kind 'kil' can be drawn for this scenario; there are all, kill,"):
+    with pytest.raises(FaultError, match="no faults of the kind 'kil' can be drawn for this scenario; choose from all, kill,"):
         with_faults(CivicTrust, "kil")
     with pytest.raises(FaultError, match="no faults of the kind 'compromise-key'"):
         with_faults(ReplicatedRegister, "compromise-key")

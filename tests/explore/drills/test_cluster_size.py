@@ -99,8 +99,8 @@ def test_an_invalid_size_is_refused(size: object) -> None:
 
 def test_hosts_without_numbers_cannot_be_continued() -> None:
     named = type("Named", (Row,), {"hosts": {"left": node, "right": node}, "spares": {}})
-    with pytest.raises(ScenarioError, match="'right' does not end in a number to go on from; override `sized`"):
+    with pytest.raises(ScenarioError, match="'right' does not end in a number; override `sized`"):
         named.sized(3)
     taken = type("Taken", (Row,), {"hosts": {"c0": node}, "spares": {}})
-    with pytest.raises(ScenarioError, match="'c1' is another's name"):
+    with pytest.raises(ScenarioError, match="'c1' is already in use"):
         taken.sized(2)
