@@ -19,7 +19,7 @@ from killpoint.sim.runtime import trio_parts as parts
 from killpoint.sim.runtime import trio_sockets as sockets
 
 SOURCES = [Path(module.__file__) for module in (driver, parts, sockets)]
-PROJECT = SOURCES[0].resolve().parent.parent
+PROJECT = Path(__file__).resolve().parents[3]
 
 
 def a_run():
