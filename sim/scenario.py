@@ -194,7 +194,7 @@ class Scenario:
             runs, unless more than `tolerates` hosts have permanent damage.
         settings: The values to draw each parameter of a run from, simplest first.
         calm: The virtual seconds between the end of the faults and the final operations.
-        persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/file-system.md.
+        persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.

@@ -148,7 +148,9 @@ def none_fits(functions: Iterable[str]) -> str:
     known = {function for name in all_checkers() for function in functions_known(name) or ()}
     unknown = [function for function in called if function not in known]
     if unknown:
-        return f"no model knows {' or '.join(unknown[:8])}, but one of your own may: --model file.py:Name (see docs/how-to/check-a-history.md)"
+        return (
+            f"no model knows {' or '.join(unknown[:8])}, but one of your own may: --model file.py:Name (see docs/how-to/check-a-history.md)"
+        )
     return f"no model knows all of {', '.join(called)}, but you can give several, separated by commas (--list shows their functions)"
 
 
