@@ -278,6 +278,8 @@ class _Forwarder(Loader):
         if self._real is not None and module.__spec__ is not None:
             module.__loader__ = module.__spec__.loader = self._real
             self._real.exec_module(module)
+            if hasattr(module, "__all__"):  # for `import *`
+                vars(module)["__all__"] = list(dict.fromkeys([*module.__all__, *MOVED[old][1]]))
 
 
 class _Finder(MetaPathFinder):

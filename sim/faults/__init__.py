@@ -118,6 +118,6 @@ def chosen(names: str, cast: Cast) -> FaultMix:
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     for name in wanted:
         if name not in mix.names():
-            there_are = ", ".join(dict.fromkeys(mix.names()))
+            there_are = ", ".join(dict.fromkeys([*mix.names(), *INSTALLED.names()]))
             raise FaultError(f"no faults of the kind {name!r} can be drawn for this scenario; choose from all, {there_are}")
     return FaultMix([kind for kind in mix if kind[0] in wanted])

@@ -69,8 +69,8 @@ class Compiled:
         self, code: Any, window: Window, steps: Steps, goal: int, remembered: int, limits: tuple[int, int]
     ) -> None:
         self._code = code
-        self._build_tables = _build_tables(code, window, steps, goal, limits)
-        self._memory = _memory(code, self._build_tables, remembered)
+        self._tables = _build_tables(code, window, steps, goal, limits)
+        self._memory = _memory(code, self._tables, remembered)
 
     @property
     def steps(self) -> int:
@@ -81,11 +81,11 @@ class Compiled:
         """Continue for about `budget` steps.  Return whether a linearization exists, or None if that is still undecided."""
         code, begun = self._code, self.steps
         while True:
-            found = code.run(self._build_tables, self._memory, budget - (self.steps - begun))
+            found = code.run(self._tables, self._memory, budget - (self.steps - begun))
             if found == code.PAUSED:
                 return None
             if found == code.DECIDED:
-                return bool(self._memory.registers[code.RANK] >= self._build_tables.limits[0])
+                return bool(self._memory.registers[code.RANK] >= self._tables.limits[0])
             self._memory = _grow_memory(code, self._memory)
 
     def best(self) -> tuple[int, list[int]]:
