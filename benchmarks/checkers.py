@@ -43,7 +43,7 @@ from killpoint.properties import (
     VersionedRegister,
 )
 from killpoint.properties.history import Value
-from killpoint.properties.linearizability.checker import Analysis, analyse
+from killpoint.properties.linearizability.checker import LinearizabilityAnalysis, analyse
 
 CLIENTS = 50
 SMALL, LARGE = 100_000, 1_000_000
@@ -281,7 +281,7 @@ def measure(name: str, size: int, *, fast: bool) -> dict[str, object]:
     """Measure one case in this process.  Return its time, memory and verdict, and its growth if `size` is `LARGE`."""
     case = CASES[name]
 
-    def prepare(size: int) -> Callable[[], Analysis]:
+    def prepare(size: int) -> Callable[[], LinearizabilityAnalysis]:
         operations = recorded(case.make(), case.clients, size, crashed=case.crashed, stale=case.stale)
         return lambda: analyse(case.specification, operations, None, fast=fast)
 

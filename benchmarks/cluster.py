@@ -40,7 +40,7 @@ from killpoint.model.civictrust.store import ContentStore
 from killpoint.model.raft import Entry, Persist, RaftStorage, Request, SessionTable, Snapshot
 from killpoint.real.service import background
 from killpoint.real.service.auth import Signer
-from killpoint.real.service.client import Connection, NoAnswerError, RefusedError, UnreachableError
+from killpoint.real.service.client import NoAnswerError, RefusedError, ServiceConnection, UnreachableError
 from killpoint.real.service.disk import FreshDisk
 
 SUBJECT = "lot 7 belongs to Ada, who bought it from Bob for a price that both have agreed upon"
@@ -59,7 +59,7 @@ class CivicTrust:
 
     def client(self, number: int) -> Callable[[], bool]:
         """Return a function that issues one document and returns True on success."""
-        connection: Connection | None = None
+        connection: ServiceConnection | None = None
         names = [*self.cluster.nodes]
         turn, documents = 0, count()
 
@@ -69,7 +69,7 @@ class CivicTrust:
             try:
                 if connection is None:
                     address = parse_address(self.cluster.nodes[names[turn % len(names)]])
-                    connection = Connection(address, self.cluster.name, self._signer, timeout=0.5)
+                    connection = ServiceConnection(address, self.cluster.name, self._signer, timeout=0.5)
                 match connection.ask(body, timeout=2.0):
                     case ("issued", _):
                         return True
@@ -89,10 +89,10 @@ class CivicTrust:
     def kill_leader(self) -> None:
         """Send SIGKILL to the leader."""
         for name, address in self.cluster.nodes.items():
-            with Connection(parse_address(address), self.cluster.name) as connection:
+            with ServiceConnection(parse_address(address), self.cluster.name) as connection:
                 status = dict(connection.ask(("status",), timeout=2.0))  # type: ignore[call-overload]  # pairs
             if status["role"] == "leader":
-                process = background.holder(self.folder / name / "lock")
+                process = background.find_lock_holder(self.folder / name / "lock")
                 assert process is not None
                 os.kill(process, signal.SIGKILL)
                 return
@@ -288,10 +288,10 @@ def start(entries: int) -> None:
             answers.append(time.monotonic() - began)
             until_it_works(CivicTrust(folder))
             issues.append(time.monotonic() - began)
-            process = background.holder(folder / "n1" / "lock")
+            process = background.find_lock_holder(folder / "n1" / "lock")
             assert process is not None
             os.kill(process, signal.SIGKILL)
-            while background.holder(folder / "n1" / "lock") is not None:
+            while background.find_lock_holder(folder / "n1" / "lock") is not None:
                 time.sleep(0.01)
     told = f"answers after {statistics.median(answers):.2f} s, issues after {statistics.median(issues):.2f} s"
     print(f"a node with {entries:,} entries in its log {told}")

@@ -14,8 +14,8 @@ from multiprocessing import get_context
 from resource import RUSAGE_CHILDREN, RUSAGE_SELF, getrusage
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.crashes.points import Outcome
-from killpoint.explore.crashes.sweep import Survey
+from killpoint.explore.crashes.points import CrashOutcome
+from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.properties.history import Value
 from killpoint.sim.runtime.watchdog import watchdog
@@ -49,12 +49,12 @@ def measure(name: str, settings: dict[str, Value], operations: int, every: int, 
     watchdog.limit = 0.0  # the watchdog thread would prevent forking
     began, used = time.monotonic(), cpu_seconds()
     scenario = find_scenario(name)
-    survey = Survey(scenario, workload(scenario, operations, settings=settings))
+    survey = CrashSweep(scenario, workload(scenario, operations, settings=settings))
     plan = survey.plan()
     planned, took = time.monotonic(), cpu_seconds()
     survey.carry_out(lambda _outcomes: None, ())
     followed, spent = time.monotonic(), cpu_seconds()
-    outcomes: list[Outcome] = []
+    outcomes: list[CrashOutcome] = []
     survey.carry_out(outcomes.extend, range(0, len(plan.crashes), every), jobs=jobs)
     share = len(plan.crashes) / max(len(outcomes), 1)
     # The baseline run costs the same for any number of crashes, so it is not scaled.

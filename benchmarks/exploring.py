@@ -23,7 +23,7 @@ from killpoint import Call, Client, Host, Scenario, Schedule, operation, unique
 from killpoint.explore.campaign.batch import Campaign, run_for_parent
 from killpoint.explore.campaign.executors import processes
 from killpoint.properties import Complete, Linearizable, Register
-from killpoint.properties._support.gc_control import settled
+from killpoint.properties._support.gc_control import gc_frozen
 from killpoint.sim.session import run
 
 OPERATIONS = 100
@@ -74,7 +74,7 @@ def small(rounds: int) -> list[float]:
     """Return the schedules per CPU second of each round."""
     schedules = [Schedule(OneServer.label(), seed, calls()) for seed in range(SCHEDULES)]
     rates = []
-    with settled():
+    with gc_frozen():
         for _ in range(rounds * SHORT):
             began = time.process_time()
             for schedule in schedules:

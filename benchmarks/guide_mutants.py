@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.properties._support.atomic_write import write_whole
+from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.scenario import Scenario
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
@@ -57,7 +57,7 @@ class Example(NamedTuple):
     def load(self, mutant: str | None, folder: Path) -> type[Scenario]:
         """Write the program into `folder`, where `killpoint replay` finds it too, and import its scenario."""
         path = folder / f"{Path(self.files[-1]).stem}_{mutant or 'correct'}.py".replace("-", "_")
-        write_whole(path, [self.source(mutant).encode()])
+        write_atomically(path, [self.source(mutant).encode()])
         return find_scenario(f"{path}:{self.scenario}")
 
 

@@ -12,8 +12,8 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from usage import exit_on_help
 
-from killpoint.model.statehouse.grpc_channel import request_block
-from killpoint.model.statehouse.grpc_http2 import Http2, fields_block
+from killpoint.model.statehouse.grpc_channel import encode_request_headers
+from killpoint.model.statehouse.grpc_http2 import Http2, encode_header_block
 
 REQUEST, ANSWER = b"x" * 60, b"y" * 20
 PATH = "/statehouse.v1.StatehouseService/Write"
@@ -24,7 +24,7 @@ TRAILERS = [(b"grpc-status", b"0")]
 def ours() -> Callable[[], None]:
     """Return a function that makes one call over Killpoint's HTTP/2 connections."""
     client, server = Http2(client=True), Http2(client=False)
-    block, headers, trailers = request_block(PATH, "localhost:50051"), fields_block(HEADERS), fields_block(TRAILERS)
+    block, headers, trailers = encode_request_headers(PATH, "localhost:50051"), encode_header_block(HEADERS), encode_header_block(TRAILERS)
 
     def hand(source: Http2, target: Http2) -> None:
         data, source.out = bytes(source.out), bytearray()

@@ -18,7 +18,7 @@ from usage import exit_on_help
 from killpoint.properties import CasRegister, KeyValue, Operation, Outcome, Register, Specification
 from killpoint.properties.history import Value
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 
 
 def saturated(
@@ -149,7 +149,7 @@ def main(names: list[str]) -> None:
             analysis = analyse(specification, history, 30_000_000)
             outcome, steps = analysis.status.value, analysis.steps
         else:
-            search = Search(specification, [one for one in history if one.outcome is not Outcome.FAIL])
+            search = LinearizationSearch(specification, [one for one in history if one.outcome is not Outcome.FAIL])
             decided = search.run(5_000_000)
             outcome, steps = "unknown" if decided is None else "valid" if decided else "invalid", search.steps
         print(f"{name:52} {outcome:8} {time.process_time() - start:8.3f} s {steps:10} steps", flush=True)

@@ -26,9 +26,9 @@ from rich.console import Console
 from rich.table import Table
 
 from killpoint import Host, sqlite
-from killpoint.properties._support.atomic_write import write_whole
+from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.faults import Kill, PowerLoss
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "benchmarks" / "sqlite-power-loss.md"
@@ -112,12 +112,12 @@ def torture(journal: str, synchronous: str, losses: int, transactions: int) -> C
 
         if lives > 1:
             kill = Kill(target="n1", duration=0.1)
-            machine.arm(Armed(0, "disk", None, "", random.randrange(1, 7 * transactions), partial(kill.strike, world)))
+            machine.arm(ArmedFault(0, "disk", None, "", random.randrange(1, 7 * transactions), partial(kill.strike, world)))
             world.advance(0.1)
             if machine.incarnation == 1 and machine.alive:
                 kill.strike(world)
             world.advance(0.1)
-        machine.arm(Armed(1, "disk", None, "", random.randrange(1, 14 * transactions), strike))
+        machine.arm(ArmedFault(1, "disk", None, "", random.randrange(1, 14 * transactions), strike))
         world.advance(2.0)
         if machine.incarnation == lives:  # the program finished before the fault fired
             strike()
@@ -192,7 +192,7 @@ def main() -> int:
         table.add_row(*mode, said, str(count.lost), str(count.corrupt), str(count.transactions), "yes" if holds(said, count) else "NO")
     Console().print(table)
     if not options.dry:
-        write_whole(PAGE, [page(options, counts).encode()])
+        write_atomically(PAGE, [page(options, counts).encode()])
     return 0 if all(holds(DOCUMENTED[mode], count) for mode, count in counts.items()) else 1
 
 

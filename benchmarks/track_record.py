@@ -38,7 +38,7 @@ from killpoint.explore.finding import LIMIT
 from killpoint.explore.generate import crossings, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.ordering import READABLE
-from killpoint.properties._support.atomic_write import write_whole
+from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
@@ -131,7 +131,7 @@ def hunt(kept: Path, job: Hunt, limits: Limits, *, shrinks: bool, again: bool) -
     record: Record | None = None
     if result is None or not enough(result, limits):
         result, record = explored(scenario, mutant, job, limits)
-        write_whole(kept, [msgspec.json.encode(result), b"\n"])
+        write_atomically(kept, [msgspec.json.encode(result), b"\n"])
     if result.found and shrinks and (again or not result.shrunk):
         # Schedule n of a seed is always the same, so it can be regenerated.
         record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=mutant), scenario)
@@ -143,7 +143,7 @@ def hunt(kept: Path, job: Hunt, limits: Limits, *, shrinks: bool, again: bool) -
         codec.write(kept.parent / "shrunk" / kept.name, smaller.schedule.replace(scenario=reference_to(scenario)))
         result.shrunk, result.actions, result.shrink_runs = True, smaller.actions, smaller.runs
         result.overrides = len(smaller.schedule.overrides) + bool(smaller.schedule.noise)  # random noise counts as one
-        write_whole(kept, [msgspec.json.encode(result), b"\n"])
+        write_atomically(kept, [msgspec.json.encode(result), b"\n"])
     return result
 
 
@@ -393,7 +393,7 @@ def main() -> int:
     text = page(scenarios, hunts, limits, f"python benchmarks/track_record.py {chosen} --page")
     print(text)
     if options.page:
-        write_whole(PAGE, [text.encode()])
+        write_atomically(PAGE, [text.encode()])
     return 1 if any(hunt.found for hunt in hunts if hunt.mutant is None) else 0
 
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import msgspec
 
-from ..sim.call_targets import Sendings
+from ..sim.call_targets import ClientSendTrace
 from ..sim.record import Record
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
@@ -17,10 +17,10 @@ from ..sim.schedule import Call
 from ..sim.session import run
 from ..sim.user_errors import AuthorError
 
-__all__ = ["retold"]
+__all__ = ["add_contacted_hosts"]
 
 
-def retold(record: Record, scenario: type[Scenario]) -> Record:
+def add_contacted_hosts(record: Record, scenario: type[Scenario]) -> Record:
     """Return a copy of `record` whose `asked` field lists the hosts that each call contacted.
 
     `scenario` is the class without the mutant.  The record is returned unchanged if the system has one host, the schedule has no calls, or
@@ -31,7 +31,7 @@ def retold(record: Record, scenario: type[Scenario]) -> Record:
     if len(kind.hosts) + len(kind.spares) < 2 or not any(isinstance(action, Call) for action in schedule.actions):
         return record
     with suppress(AuthorError), ignoring_breakpoints():
-        again = run(schedule, scenario, trace_to=Sendings())
+        again = run(schedule, scenario, trace_to=ClientSendTrace())
         if again.digest == record.digest:
             return msgspec.structs.replace(record, asked=again.asked)
     return record

@@ -20,7 +20,7 @@ from ..sim.scenario import ScenarioError
 if TYPE_CHECKING:
     from hypothesis.strategies import SearchStrategy
 
-__all__ = ["argument_pool", "pooled", "pooled_for"]
+__all__ = ["argument_drawer", "argument_pool", "draw_argument"]
 
 POOL = 100
 """Examples in a pool."""
@@ -29,17 +29,17 @@ SCHEDULES_PER_POOL = 250
 """A campaign collects new pools after this many schedules, so that a long one is not limited to `POOL` values."""
 
 
-def pooled(random: Random, description: object, pool_seed: int = 0) -> Value:
+def draw_argument(random: Random, description: object, pool_seed: int = 0) -> Value:
     """Draw one value from a sequence, or from the pool of a strategy."""
     if isinstance(description, Sequence) and not isinstance(description, str):
         return random.choice(description)
     return random.choice(argument_pool(description, pool_seed))
 
 
-def pooled_for(seed: int, number: int) -> partial[Value]:
-    """Return `pooled` with the pools of schedule `number` of a campaign."""
+def argument_drawer(seed: int, number: int) -> partial[Value]:
+    """Return `draw_argument` with the pools of schedule `number` of a campaign."""
     block = number // SCHEDULES_PER_POOL
-    return partial(pooled, pool_seed=keyed_integer(seed, "pool", block) if seed or block else 0)
+    return partial(draw_argument, pool_seed=keyed_integer(seed, "pool", block) if seed or block else 0)
 
 
 def argument_pool(strategy: object, seed: int = 0) -> list[Value]:

@@ -28,7 +28,16 @@ from ..sim.trace import TraceEvent
 if TYPE_CHECKING:
     from ..sim.schedule import Schedule
 
-__all__ = ["RUNS", "Crossing", "Replacement", "choose", "crossed", "log_uniform", "replacement", "watch"]
+__all__ = [
+    "RUNS",
+    "FailoverMeasurement",
+    "InjectionPoint",
+    "choose",
+    "collect_injection_points",
+    "injection_point_hits",
+    "log_uniform",
+    "measure_failover",
+]
 
 RUNS = 6
 
@@ -36,7 +45,7 @@ STARTED, FAILOVER_TIMEOUT = 2.0, 6.0
 """Virtual seconds to wait for the first leader, and for its successor after the leader is killed."""
 
 
-class Crossing(msgspec.Struct, frozen=True, order=True):
+class InjectionPoint(msgspec.Struct, frozen=True, order=True):
     """An injection point, together with the role and phase of the host that reached it.
 
     `role` and `phase` are empty if the scenario declares none or the host reported none.  `sort` is `killpoint`, `disk` or `message`.
@@ -53,7 +62,7 @@ class Crossing(msgspec.Struct, frozen=True, order=True):
         return self.event.partition("-")[0] if self.sort == "killpoint" else self.sort
 
 
-class Replacement(NamedTuple):
+class FailoverMeasurement(NamedTuple):
     """A measured failover: the replacement of the host with the scenario's first role, without client load.
 
     Attributes:
@@ -63,8 +72,8 @@ class Replacement(NamedTuple):
     """
 
     seconds: float
-    meanwhile: tuple[Crossing, ...]
-    after: tuple[Crossing, ...]
+    meanwhile: tuple[InjectionPoint, ...]
+    after: tuple[InjectionPoint, ...]
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:
@@ -72,7 +81,7 @@ def log_uniform(random: Random, least: float, most: float) -> float:
     return float(least * (most / least) ** random.random())
 
 
-def choose(random: Random, among: Sequence[Crossing]) -> Crossing:
+def choose(random: Random, among: Sequence[InjectionPoint]) -> InjectionPoint:
     """Draw an injection point by choosing uniformly a phase, then a role, then a sort of event, then an event.
 
     Kill points have twice the weight of each other sort, because the scenario's author marked them as dangerous.
@@ -86,24 +95,24 @@ def choose(random: Random, among: Sequence[Crossing]) -> Crossing:
     return among[0]
 
 
-def watch(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[Crossing, ...]:
+def collect_injection_points(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[InjectionPoint, ...]:
     """Run the schedules and return the sorted injection points that the system's hosts reached.
 
     Only declared roles and phases are distinguished.  If the scenario declares kill points, undeclared ones are ignored.  A declared kill
     point that was never reached is included with an empty role and phase.  Properties are not checked, so a slow one cannot delay this.
     """
-    found: dict[Crossing, None] = {}
+    found: dict[InjectionPoint, None] = {}
     for schedule in schedules:
         record = run(schedule, scenario, trace=True, judge=False)
-        found.update((crossing, None) for _, crossing in crossed(record.trace or (), scenario))
+        found.update((crossing, None) for _, crossing in injection_point_hits(record.trace or (), scenario))
         if record.failure is not None:
             break
     reached = {crossing.event for crossing in found}
-    missed = [Crossing("", "", "killpoint", name) for name in scenario.killpoints if name not in reached]
+    missed = [InjectionPoint("", "", "killpoint", name) for name in scenario.killpoints if name not in reached]
     return tuple(sorted([*found, *missed]))
 
 
-def replacement(scenario: type[Scenario]) -> Replacement | None:
+def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     """Measure the failover of the scenario's first role.  The duration is the median of three runs, and the points are their union.
 
     Return None if the scenario has no roles, no host takes over, a host hangs, or several hosts hold the role at once.  Cost: three traced
@@ -111,7 +120,7 @@ def replacement(scenario: type[Scenario]) -> Replacement | None:
     """
     if not scenario.roles:
         return None
-    found: list[Replacement] = []
+    found: list[FailoverMeasurement] = []
     for seed in range(3):
         one, hung = _measure_one_failover(scenario, seed)
         if hung:  # every further run would also wait for the watchdog
@@ -122,10 +131,10 @@ def replacement(scenario: type[Scenario]) -> Replacement | None:
         return None
     meanwhile = {crossing for one in found for crossing in one.meanwhile}
     after = {crossing for one in found for crossing in one.after}
-    return Replacement(found[len(found) // 2].seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
+    return FailoverMeasurement(found[len(found) // 2].seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
 
 
-def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[Replacement | None, bool]:
+def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[FailoverMeasurement | None, bool]:
     """Measure one failover.  Also return whether the run was aborted because a host hung or flooded the network."""
     role = scenario.roles[0]
     session = Session(scenario, seed=seed, budget="unlimited", judge=False, trace=True)
@@ -139,15 +148,15 @@ def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[Replacem
         another = next((event for event in observations if event.values.get("role") == role), None)
         if another is None:
             return None, session.stopped
-        later = [(event, crossing) for event, crossing in crossed(session.world.trace or (), scenario) if event.time > STARTED]
+        later = [(event, crossing) for event, crossing in injection_point_hits(session.world.trace or (), scenario) if event.time > STARTED]
         meanwhile = {crossing for event, crossing in later if event.index < another.index}
         after = {crossing for event, crossing in later if event.index > another.index and crossing.role == role}
-        return Replacement(another.time - STARTED, tuple(sorted(meanwhile)), tuple(sorted(after))), session.stopped
+        return FailoverMeasurement(another.time - STARTED, tuple(sorted(meanwhile)), tuple(sorted(after))), session.stopped
     finally:
         session.close()
 
 
-def crossed(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[tuple[TraceEvent, Crossing]]:
+def injection_point_hits(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[tuple[TraceEvent, InjectionPoint]]:
     """Yield each event of a trace at which a system host reached an injection point, together with that point."""
     situations: dict[str, tuple[str, str]] = {}
     for event in trace:
@@ -162,8 +171,8 @@ def crossed(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[t
                 phase, role = str(event.detail.get("phase", phase)), str(event.detail.get("role", role))
                 situations[host] = (phase if phase in scenario.phases else "", role if role in scenario.roles else "")
             case "killpoint" if not scenario.killpoints or event.detail["name"] in scenario.killpoints:
-                yield event, Crossing(phase, role, "killpoint", str(event.detail["name"]))
+                yield event, InjectionPoint(phase, role, "killpoint", str(event.detail["name"]))
             case "send" | "deliver":
-                yield event, Crossing(phase, role, "message", event.kind)
+                yield event, InjectionPoint(phase, role, "message", event.kind)
             case "disk":
-                yield event, Crossing(phase, role, "disk", f"disk:{event.detail['operation']}")
+                yield event, InjectionPoint(phase, role, "disk", f"disk:{event.detail['operation']}")

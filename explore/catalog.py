@@ -17,9 +17,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..sim.faults import chosen
-from ..sim.frames import authored
+from ..sim.frames import innermost_user_frame
 from ..sim.scenario import Scenario
-from .crashes.script import FUNCTIONS, Script, is_script, scripted
+from .crashes.script import FUNCTIONS, Script, is_script, load_script
 from .states import StateSpace
 from .user_modules import module_of
 
@@ -98,7 +98,7 @@ def _load_or_explain(what: str, reference: str, load: Callable[[str], object]) -
     except UnknownScenarioError:
         raise
     except Exception as error:
-        frame = authored(error)
+        frame = innermost_user_frame(error)
         where = f" ({frame.filename}, line {frame.lineno})" if frame is not None and frame.filename != __file__ else ""
         cause = f"{type(error).__name__}: {error}{where}"
         raise UnknownScenarioError(f"the {what} {reference!r} cannot be loaded: {cause}") from error
@@ -176,7 +176,7 @@ def _load(reference: str) -> object:
         return installed[reference].load()
     file, functions = _split_script(reference)
     if file.endswith(".py") and is_script(file, functions):
-        return scripted(file, functions)
+        return load_script(file, functions)
     if functions != FUNCTIONS:
         problem = f"{file} does not define both {' and '.join(functions)} with `def` at its top level"
         raise UnknownScenarioError(problem if Path(file).is_file() else f"there is no file {file}")

@@ -13,7 +13,7 @@ import msgspec
 
 from ..properties.history import Incident
 from ..properties.verdict import Status
-from ..report.formatting import clean, counted
+from ..report.formatting import clean, format_count
 from ..sim.disk.states import crash_states
 from ..sim.faults import DiskLoss, DiskSwap
 from ..sim.fs.models import EXT4
@@ -116,7 +116,7 @@ class _Search:
             if not self._untried:
                 return Ext4Check("unknown" if self._gap else "no", self.runs, self._gap)
             del self._untried[-1][0]
-        return Ext4Check("unknown", self.runs, f"the check stopped after {counted(self.runs, 'disk state')} without a failure")
+        return Ext4Check("unknown", self.runs, f"the check stopped after {format_count(self.runs, 'disk state')} without a failure")
 
     def _run(self, schedule: Schedule) -> Record:
         session = Session.under(schedule, self._scenario)

@@ -20,18 +20,18 @@ from types import MappingProxyType
 
 import msgspec
 
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
-from ..report.verdicts import indented
+from ..report.verdicts import indent_lines
 from ..sim import codec
-from ..sim.mix import drawn
+from ..sim.mix import draw_from_mix
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from .annotated_run import retold
+from .annotated_run import add_contacted_hosts
 from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
 from .crashes.script import Script
@@ -90,17 +90,17 @@ class Finding(msgspec.Struct, frozen=True):
         schedule = record.schedule
         lines = failing_lines(record)
         decisions = shrunk.decisions, len(schedule.overrides)
-        before, after = (f" and {counted(many, 'decision')} of noise" if many else "" for many in decisions)
+        before, after = (f" and {format_count(many, 'decision')} of noise" if many else "" for many in decisions)
         what = "time" if shrunk.late else "run"
         lines.append(
-            f"Shrunk from {counted(shrunk.before, 'action')}{before} to {shrunk.actions}{after} "
-            f"({counted(shrunk.runs, 'run')}, {self.seconds:.1f} s"
+            f"Shrunk from {format_count(shrunk.before, 'action')}{before} to {shrunk.actions}{after} "
+            f"({format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s"
             f"{'; ended early because the runs hang or flood the network' if shrunk.cut_short else ''}"
             f"{f'; reached the {what} limit, continue with `killpoint shrink`' if shrunk.spent else ''}"
             f"{'; interrupted, continue with `killpoint shrink`' if shrunk.stopped else ''}), "
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
-        lines += run_lines(record) or indented(["(no action is needed)"])
+        lines += run_lines(record) or indent_lines(["(no action is needed)"])
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         return lines
 
@@ -109,7 +109,7 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     """Return an empty tally that lists the faults, operations, injection points and conditions that a campaign should cover."""
     tally = Tally()
     # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
-    kinds = [drawn(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
+    kinds = [draw_from_mix(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
     functions = [spec.name for spec in scenario.operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
@@ -158,7 +158,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
 def _write(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
     """Write a schedule file, and sync its folder so that the file survives a power loss."""
     assert record.failure is not None, "only a failing run is worth keeping"
-    write_whole(path, [encode_run(record, scenario, notes).encode()])
+    write_atomically(path, [encode_run(record, scenario, notes).encode()])
     with suppress(OSError):  # some file systems cannot sync folders
         folder = os.open(path.parent, os.O_RDONLY)
         try:
@@ -229,7 +229,7 @@ def found(
     seconds = time.monotonic() - started
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
     draft.path.unlink(missing_ok=True)
-    shrunk = msgspec.structs.replace(shrunk, record=retold(shrunk.record, scenario))
+    shrunk = msgspec.structs.replace(shrunk, record=add_contacted_hosts(shrunk.record, scenario))
     ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
     report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
     return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4, report)

@@ -15,8 +15,8 @@ from weakref import WeakKeyDictionary
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule
-from .arguments import pooled, pooled_for
-from .calibration import RUNS, Crossing, Replacement, replacement, watch
+from .arguments import argument_drawer, draw_argument
+from .calibration import RUNS, FailoverMeasurement, InjectionPoint, collect_injection_points, measure_failover
 from .crashes.script import Script
 from .crashes.script_schedules import draw_schedule, refuse_nemesis
 from .nemeses.base import Nemesis, NemesisLike
@@ -31,15 +31,15 @@ __all__ = [
     "Draft",
     "Generated",
     "Traits",
+    "cached_failover",
     "check_nemesis",
-    "contended",
-    "contends",
     "crossings",
+    "draw_argument",
     "fault_mix",
     "generate",
+    "generate_contention",
     "generate_named",
-    "pooled",
-    "replacements",
+    "has_quorum_contention",
 ]
 
 
@@ -57,7 +57,7 @@ def generate(
     *,
     mutant: str | None = None,
     budget: str | None = None,
-    where: Sequence[Crossing] | None = None,
+    where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
 ) -> Schedule:
     """Return schedule `number` of a seed.  It depends only on the arguments and on the scenario's code.
@@ -85,7 +85,7 @@ def generate_named(
     *,
     mutant: str | None = None,
     budget: str | None = None,
-    where: Sequence[Crossing] | None = None,
+    where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
 ) -> Generated:
@@ -121,7 +121,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
 
 
 def _make_context(
-    scenario: type[Scenario], seed: int, number: int, mutant: str | None, budget: str | None, where: Sequence[Crossing] | None
+    scenario: type[Scenario], seed: int, number: int, mutant: str | None, budget: str | None, where: Sequence[InjectionPoint] | None
 ) -> Context:
     def selects(key: str, count: int) -> bool:
         return where is None and (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
@@ -133,9 +133,9 @@ def _make_context(
         mutant=mutant,
         budget=budget,
         points=lambda: crossings(scenario) if where is None else where,
-        failover=(lambda: replacements(scenario)) if where is None else None,
+        failover=(lambda: cached_failover(scenario)) if where is None else None,
         selects=selects,
-        arguments=pooled_for(seed, number),
+        arguments=argument_drawer(seed, number),
     )
 
 
@@ -187,7 +187,7 @@ class Draft:
         seed: int,
         mutant: str | None = None,
         budget: str | None = None,
-        where: Sequence[Crossing] | None = None,
+        where: Sequence[InjectionPoint] | None = None,
         traits: Traits = Traits(),  # noqa: B008  # immutable
     ) -> None:
         selected = dict(zip(_TRAIT_KEYS, traits, strict=True))
@@ -198,40 +198,40 @@ class Draft:
             mutant=mutant,
             budget=budget,
             points=lambda: crossings(scenario) if where is None else where,
-            failover=(lambda: replacements(scenario)) if where is None else None,
+            failover=(lambda: cached_failover(scenario)) if where is None else None,
             selects=lambda key, _count: selected.get(key, False),
-            arguments=pooled,
+            arguments=draw_argument,
         )
         self._actions: Iterator[Action] = iter(DEFAULT_WITHOUT_REWRITES(self._ctx) or ())
         self.header = self._ctx.header
 
-    def next(self, random: Random, arguments: Arguments = pooled) -> Action | None:
+    def next(self, random: Random, arguments: Arguments = draw_argument) -> Action | None:
         """Draw the next action, or return None at the end."""
         self._ctx.random, self._ctx.calls.arguments = random, arguments
         return next(self._actions, None)
 
 
-def contends(scenario: type[Scenario]) -> bool:
+def has_quorum_contention(scenario: type[Scenario]) -> bool:
     """Return True if clients can contend for quorums: a majority leaves a host out, and no leader orders their requests."""
-    return scenario.clients > 1 and len(scenario.hosts) > 2 and replacements(scenario) is None
+    return scenario.clients > 1 and len(scenario.hosts) > 2 and cached_failover(scenario) is None
 
 
-def contended(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:
+def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:
     """Return a schedule with partial broadcasts, usually from `quorum-contention`.  If `bridged`, prefer `bridge-restart`."""
     random = Random(keyed_integer(seed, "contended"))
     mix = fault_mix(scenario, mutant)
-    bridged = bridged and "partition" in mix.names() and bool(with_tag(mix, scenario.cast(), "crash")) and contends(scenario)
+    bridged = bridged and "partition" in mix.names() and bool(with_tag(mix, scenario.cast(), "crash")) and has_quorum_contention(scenario)
     draft = Draft(scenario, random, seed=seed, mutant=mutant, traits=Traits(partial=not bridged, bridged=bridged))
     return draft.header.replace(actions=tuple(islice(iter(lambda: draft.next(random), None), MAX_ACTIONS)))
 
 
 # -- calibration, cached per scenario ---------------------------------------------------------------
 
-_injection_points: WeakKeyDictionary[type[Scenario], tuple[Crossing, ...]] = WeakKeyDictionary()
-_replacements: WeakKeyDictionary[type[Scenario], Replacement | None] = WeakKeyDictionary()
+_injection_points: WeakKeyDictionary[type[Scenario], tuple[InjectionPoint, ...]] = WeakKeyDictionary()
+_replacements: WeakKeyDictionary[type[Scenario], FailoverMeasurement | None] = WeakKeyDictionary()
 
 
-def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[Crossing, ...]:
+def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
     """Return the injection points that the scenario's hosts reach in a few calibration runs.
 
     `stop` is called before each run.  The result is cached unless it was stopped.
@@ -239,14 +239,14 @@ def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False
     found = _injection_points.get(scenario)
     if found is None:
         schedules = (generate(scenario, 0, number, where=()) for number in range(RUNS))
-        found = watch(scenario, takewhile(lambda _schedule: not stop(), schedules))
+        found = collect_injection_points(scenario, takewhile(lambda _schedule: not stop(), schedules))
         if not stop():
             _injection_points[scenario] = found
     return found
 
 
-def replacements(scenario: type[Scenario]) -> Replacement | None:
+def cached_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     """Return how the scenario replaces its leader, or None if it has no single leader.  The result is cached."""
     if scenario not in _replacements:
-        _replacements[scenario] = replacement(scenario)
+        _replacements[scenario] = measure_failover(scenario)
     return _replacements[scenario]

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
-__all__ = ["DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "Options", "as_seed", "current", "use"]
+__all__ = ["DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "ExploreOptions", "as_seed", "current", "use"]
 
 PROFILES = {"quick": 25, "default": 150, "nightly": 5000}
 """Schedules per test."""
@@ -24,7 +24,7 @@ DEFAULT_MOST, DEFAULT_SECONDS = 1000, 30.0
 
 
 @dataclass(frozen=True)
-class Options:
+class ExploreOptions:
     """How one test explores, and the notes that it leaves for the plugin.
 
     Attributes:
@@ -92,16 +92,16 @@ def as_seed(value: object) -> int:
     return crc32(repr(value).encode())
 
 
-_stack: list[Options] = []
+_stack: list[ExploreOptions] = []
 
 
-def current() -> Options:
+def current() -> ExploreOptions:
     """Return the options of the test that is running, or the defaults outside of pytest."""
-    return _stack[-1] if _stack else Options(seed_source="default")
+    return _stack[-1] if _stack else ExploreOptions(seed_source="default")
 
 
 @contextmanager
-def use(options: Options) -> Iterator[None]:
+def use(options: ExploreOptions) -> Iterator[None]:
     """Make `options` the current ones inside the block."""
     _stack.append(options)
     try:

@@ -7,10 +7,10 @@ from contextlib import contextmanager, suppress
 
 import outcome
 
-from .properties._support.batch_monitor import Judging, advised
+from .properties._support.batch_monitor import BatchProperty, add_scenario_advice
 from .properties.readers.errors import ReadError
-from .properties.readers.field_names import TIMES, Strangers, simple
-from .properties.readers.jepsen import take
+from .properties.readers.field_names import TIMES, UnknownFields, normalize_field_name
+from .properties.readers.jepsen import add_operation_map
 from .properties.readers.records import NANOSECONDS, Recording
 from .properties.specification import UnknownFunctionError
 
@@ -31,19 +31,19 @@ inline_threads = _InlineThreads()
 
 
 @contextmanager
-def advice(prop: Judging) -> Iterator[None]:
+def advice(prop: BatchProperty) -> Iterator[None]:
     """Convert an `UnknownFunctionError` into a `SpecificationError` that explains how to restrict `prop` to its functions."""
     try:
         yield
     except UnknownFunctionError as error:
-        raise advised(prop, error) from None
+        raise add_scenario_advice(prop, error) from None
 
 
 def refuse_unknown(
     records: Iterable[Mapping[str, object]], known: Callable[[str], bool], ignored: Collection[str], path: str, roles: str
 ) -> None:
     """Raise `ReadError` if a field that may affect the verdict is neither `known` nor `ignored`.  The message suggests `roles`."""
-    unknown = Strangers(ignored)
+    unknown = UnknownFields(ignored)
     with suppress(ReadError):  # the last record may be cut off
         for record in records:
             for name, value in record.items():
@@ -59,12 +59,12 @@ def refuse_other_order(records: Iterable[object], path: str) -> None:
         for record in records:
             if not isinstance(record, dict) or "time" in record or "index" in record:
                 return
-            field = field or next((name for name in record if simple(name) in TIMES), None)
+            field = field or next((name for name in record if normalize_field_name(name) in TIMES), None)
             time = record.get(field)
             if not isinstance(time, int | float):
                 return
             nanoseconds = time if isinstance(time, int) else int(time * NANOSECONDS)
-            take({key: record.get(key) for key in ("process", "type", "f")} | {"time": nanoseconds}, recording)
+            add_operation_map({key: record.get(key) for key in ("process", "type", "f")} | {"time": nanoseconds}, recording)
     if recording.operations:
         try:
             recording.history(path)

@@ -26,7 +26,7 @@ from .sim.machine import Machine
 from .sim.record import Record
 from .sim.rerun import Observer, rerun
 from .sim.runtime.debugging import call_as_debugger
-from .sim.runtime.stacks import Stack, exception_stack, running_stack, task_stacks
+from .sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from .sim.scenario import Scenario
 from .sim.trace import TraceEvent
 from .sim.world import World
@@ -294,7 +294,7 @@ class _FailureBreakpoint(Observer):
         raise NoStopError(f"{subject} at the failure, at {instant(world.now)}")
 
 
-def _most_relevant_stack(machine: Machine, event: TraceEvent | None) -> Stack | None:
+def _most_relevant_stack(machine: Machine, event: TraceEvent | None) -> TaskStack | None:
     """Return the frames of the host's exception, or else of its running task, or else of its oldest task."""
     if event is not None and event.kind == "crash" and event.host == machine.name:
         error = machine.engine.error() if machine.engine is not None else None

@@ -14,8 +14,8 @@ import msgspec
 
 from .moment import TaskState, capture_task
 from .report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
-from .report.formatting import clean, counted, event_text, instant
-from .report.verdicts import columns, indented
+from .report.formatting import clean, event_text, format_count, instant
+from .report.verdicts import columns, indent_lines
 from .sim.rerun import Observer, rerun
 from .sim.runtime.debugging import ignoring_breakpoints
 from .sim.runtime.stacks import running_stack
@@ -146,13 +146,13 @@ class Difference:
         lines = [f"A: {_describe_run(self.a)}", f"B: {_describe_run(self.b)}"]
         lines += self._section("The schedules differ:", self.schedules)
         if self.identical:
-            return [*lines, "", f"The runs are identical: {counted(len(self._equal), 'event')}, digest {self.a.digest}."]
+            return [*lines, "", f"The runs are identical: {format_count(len(self._equal), 'event')}, digest {self.a.digest}."]
         if self.first is None:
             hidden = "The digests differ, so a host ran its tasks in another order, or woke up without causing an event."
             return [*lines, "", f"All {len(self._equal):,} events are the same.  {hidden}"]
         rows = [_row(" ", event) for event in self._equal[-_CONTEXT:]]
         rows += [_row(side, event) for side, event in zip("AB", self.first, strict=True)]
-        lines += ["", f"First difference, after {counted(len(self._equal), 'equal event')}:", *indented(columns(rows))]
+        lines += ["", f"First difference, after {format_count(len(self._equal), 'equal event')}:", *indent_lines(columns(rows))]
         places = [(side, task.frames[-1]) for side, task in zip("AB", self.tasks, strict=True) if task is not None]
         lines += self._section("Caused by:", [f"{side}  {frame.place}: {frame.source}" for side, frame in places])
         lines += self._section("Variables that differ there:", columns([(name, f"A: {a}", f"B: {b}") for name, a, b in self.variables]))
@@ -166,13 +166,13 @@ class Difference:
     def _section(self, heading: str, lines: Sequence[str]) -> list[str]:
         shown = lines[: self._limit]
         more = [f"({len(lines) - len(shown):,} more)"] if len(shown) < len(lines) else []
-        return ["", heading, *indented([*shown, *more])] if lines else []
+        return ["", heading, *indent_lines([*shown, *more])] if lines else []
 
     def __str__(self) -> str:
         return "\n".join(self.lines())
 
     def __repr__(self) -> str:
-        return "<Difference: none>" if self.identical else f"<Difference after {counted(len(self._equal), 'equal event')}>"
+        return "<Difference: none>" if self.identical else f"<Difference after {format_count(len(self._equal), 'equal event')}>"
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"

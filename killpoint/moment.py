@@ -19,7 +19,7 @@ from .report.formatting import clean, instant
 from .sim.disk import DiskImage
 from .sim.frames import is_program
 from .sim.machine import Machine
-from .sim.runtime.stacks import Entry, Stack, task_stacks
+from .sim.runtime.stacks import StackEntry, TaskStack, task_stacks
 from .sim.world import World
 
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]
@@ -182,7 +182,7 @@ def capture(world: World, time: float) -> Moment:
     return Moment(time, _Hosts((name, _capture_host(machine)) for name, machine in world.machines.items()), world.network.cuts)
 
 
-def capture_task(stack: Stack) -> TaskState:
+def capture_task(stack: TaskStack) -> TaskState:
     """Return the frames of a stack as plain values."""
     return TaskState(stack.name, tuple(map(_capture_frame, stack.entries)))
 
@@ -198,7 +198,7 @@ def _files(disk: DiskImage) -> dict[str, FileState]:
     return {path: FileState(disk.read(path) if path in files else None, durable.get(path)) for path in sorted({*files, *durable})}
 
 
-def _capture_frame(entry: Entry) -> FrameState:
+def _capture_frame(entry: StackEntry) -> FrameState:
     code = entry.frame.f_code
     source = clean(linecache.getline(code.co_filename, entry.line).strip(), _LONGEST)
     variables = {clean(name): _describe(value) for name, value in _variables(dict(entry.frame.f_locals))}

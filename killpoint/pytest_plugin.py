@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 import pytest
 
 from .cli.errors import is_bad_input
-from .explore.options import PROFILES, Options, as_seed, current, use
+from .explore.options import PROFILES, ExploreOptions, as_seed, current, use
 from .pytest_summary import PREFIX, write_summary
 from .stale_schedules import Explored
 
@@ -29,7 +29,7 @@ pytest_plugins = ["killpoint.pytest_pdb"]
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 
-_OPTIONS = pytest.StashKey[Options]()
+_OPTIONS = pytest.StashKey[ExploreOptions]()
 _SEED = pytest.StashKey[int]()
 _TESTS = pytest.StashKey[dict[Explored, None]]()
 _CORPUS = "tests/schedules"
@@ -281,12 +281,12 @@ def _print_line(config: pytest.Config, line: str) -> None:
         sys.stdout, sys.stderr = streams
 
 
-def _options(item: pytest.Item) -> Options:
+def _options(item: pytest.Item) -> ExploreOptions:
     config = item.config
     # Node ids are relative to the root folder, and arguments to the working folder.  Where those differ, only an absolute path is safe.
     absolute = config.invocation_params.dir != config.rootpath
     file, colons, names = item.nodeid.removesuffix("::runTest").partition("::")
-    return Options(
+    return ExploreOptions(
         profile=config.getoption("killpoint_profile") or "default",
         profile_given=config.getoption("killpoint_profile") is not None,
         examples=config.getoption("killpoint_examples"),

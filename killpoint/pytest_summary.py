@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from .explore.options import Options
+from .explore.options import ExploreOptions
 from .stale_schedules import Explored, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ def _never_replayed(terminal: TerminalReporter, config: pytest.Config, tests: It
     if broken or any(partial) or config.args_source is pytest.Config.ArgsSource.ARGS:
         return []
     lines = []
-    if saved := orphans(Options().folder, tests):
+    if saved := orphans(ExploreOptions().folder, tests):
         them = "it" if len(saved) == 1 else "them"
         why = f"no test of that name explores that scenario any more; rename {them} after the test that does, or delete {them}"
         lines.append(f"never replayed: {_first_few(saved)}: {why}")

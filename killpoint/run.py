@@ -19,7 +19,7 @@ from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning
 from .moment import FileState, HostState, Moment, UnknownHostError, capture
-from .properties._support.atomic_write import write_whole
+from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
 from .properties.history import History
@@ -65,7 +65,7 @@ class Timeline:
         Raises:
             OSError: The file cannot be written.
         """
-        write_whole(path, [self.html().encode()])
+        write_atomically(path, [self.html().encode()])
 
     def _repr_html_(self) -> str:
         return spacetime_fragment(self._record, until=self._until)
@@ -256,7 +256,7 @@ class Run:
         """
         from .explore.finding import encode_run  # noqa: PLC0415  # imports the shrinker
 
-        write_whole(path, [encode_run(self.record, self.scenario).encode()])
+        write_atomically(path, [encode_run(self.record, self.scenario).encode()])
 
     # -- inspection -------------------------------------------------------------------------------
 
@@ -442,7 +442,7 @@ def scenario_of(reference: str, path: Path) -> type[Scenario]:
     try:
         return find_scenario(reference).fitted(codec.header(path).settings)
     except UnknownScenarioError as error:
-        raise UnknownScenarioError(f"{path}{codec.line_of(path, 'scenario')}: {error}") from None
+        raise UnknownScenarioError(f"{path}{codec.locate_field(path, 'scenario')}: {error}") from None
 
 
 def parse_time(text: str | float) -> float:

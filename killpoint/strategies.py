@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from hypothesis import strategies as st
 
-from .explore.arguments import pooled
+from .explore.arguments import draw_argument
 from .explore.catalog import reference_to
 from .explore.generate import Generated, check_nemesis, generate_named
 from .explore.nemeses.base import NemesisLike
 from .properties.history import Value
 from .sim.scenario import Scenario, ScenarioError
 from .sim.schedule import Noise, Schedule
-from .sim.validation import validated
+from .sim.validation import first_scenario_problem
 
 if TYPE_CHECKING:
     from hypothesis.internal.conjecture.data import ConjectureData
@@ -52,7 +52,7 @@ def schedules(
     Raises:
         ScenarioError: the scenario is malformed, or has no such mutant or nemesis.
     """
-    problem = validated(scenario.mutant(mutant))
+    problem = first_scenario_problem(scenario.mutant(mutant))
     if problem is not None:
         raise ScenarioError(problem)
     check_nemesis(scenario, nemesis if isinstance(nemesis, str) else None, mutant=mutant)
@@ -81,7 +81,7 @@ class GeneratedSchedules(st.SearchStrategy[_T], Generic[_T]):
         """Draw the number, then the arguments, then which actions stay."""
 
         def argument(random: Random, description: object) -> Value:
-            return data.draw(description) if isinstance(description, st.SearchStrategy) else pooled(random, description)
+            return data.draw(description) if isinstance(description, st.SearchStrategy) else draw_argument(random, description)
 
         number = data.draw(uniform_integers())
         schedule, nemeses = generate_named(

@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from .checking import Examined, Question, as_meant, check, examine
-from .properties._support.atomic_write import write_whole
+from .properties._support.atomic_write import write_atomically
 from .properties.graph_properties import GraphProperty
 from .properties.history import Event, History, Operation
 from .properties.isolation import Isolation, explained
@@ -29,7 +29,7 @@ from .properties.specification import Specification, SpecificationError
 from .properties.verdict import Status, Verdict
 from .properties.workloads import Workload
 from .report.history import history_html
-from .report.page import framed
+from .report.page import wrap_in_iframe
 
 __all__ = ["Picture", "draw"]
 
@@ -69,10 +69,10 @@ class Picture:
         Raises:
             OSError: The file cannot be written.
         """
-        write_whole(path, [self._page.encode()])
+        write_atomically(path, [self._page.encode()])
 
     def _repr_html_(self) -> str:
-        return framed(self._page, 560)
+        return wrap_in_iframe(self._page, 560)
 
     def __repr__(self) -> str:
         return f"<Picture of {len(self._page):,} bytes: show it in a notebook, or save(path)>"

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
-from ._support.atomic_write import write_whole
+from ._support.atomic_write import write_atomically
 from .history import History, Incident, Invoke, Observe, Operation, Value, clients_of, render
 
 if TYPE_CHECKING:
@@ -202,7 +202,7 @@ def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     """
     from .graph_export import graphml  # noqa: PLC0415  # imports networkx
 
-    write_whole(path, [graphml(graph)])
+    write_atomically(path, [graphml(graph)])
 
 
 def _edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:

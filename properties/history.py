@@ -39,16 +39,16 @@ __all__ = [
     "Event",
     "History",
     "HistoryError",
+    "HistoryValidator",
     "Incident",
     "Invoke",
     "Observe",
     "Operation",
     "Outcome",
-    "Rules",
     "Value",
     "clients_of",
-    "same",
-    "typed",
+    "equal_with_types",
+    "normalize_event",
 ]
 
 Value: TypeAlias = object
@@ -198,14 +198,14 @@ LONGEST_NUMBER = 400
 """The most characters of an integer that `render` shows in full.  No double has this many digits."""
 
 
-def spelled(value: Value) -> str:
+def safe_repr(value: Value) -> str:
     """Return `repr(value)`, but use hexadecimal for integers with so many digits that `repr` fails."""
     try:
         return repr(value)
     except ValueError:
         if isinstance(value, int):
             return hex(value)
-        inner = f"({', '.join(map(spelled, value))})" if isinstance(value, tuple | frozenset) else ""
+        inner = f"({', '.join(map(safe_repr, value))})" if isinstance(value, tuple | frozenset) else ""
         return inner if type(value) is tuple else f"{type(value).__name__}{inner}"
 
 
@@ -222,14 +222,14 @@ def render(value: Value, depth: int = 0) -> str:
         return value[:4].hex() + "..."
     if isinstance(value, str) and len(value) > 60:
         return repr(value[:28] + "..." + value[-28:])
-    text = spelled(value)
+    text = safe_repr(value)
     return f"{text[:28]}...{text[-28:]}" if isinstance(value, int) and len(text) > LONGEST_NUMBER else text
 
 
-def same(one: Value, other: Value) -> bool:
+def equal_with_types(one: Value, other: Value) -> bool:
     """Return True if two values are equal and have the same types throughout.  Unlike `==`, this distinguishes True from 1."""
     if type(one) is tuple and type(other) is tuple:
-        return len(one) == len(other) and all(map(same, one, other))
+        return len(one) == len(other) and all(map(equal_with_types, one, other))
     return type(one) is type(other) and one == other
 
 
@@ -265,7 +265,7 @@ class History(Sequence[Event]):
     """Whether invocations were recorded.  If not, each operation is assumed to begin as early as possible."""
 
     def __init__(self, events: Iterable[Event]) -> None:
-        self._events: tuple[Event, ...] = tuple(map(typed, events))
+        self._events: tuple[Event, ...] = tuple(map(normalize_event, events))
         self._operations: tuple[Operation, ...] | None = tuple(_pair(self._events))
 
     @classmethod
@@ -322,7 +322,7 @@ class History(Sequence[Event]):
         return f"<History of {len(self.operations)} operations, {len(self)} events>"
 
 
-class Rules:
+class HistoryValidator:
     """An incremental validator for the well-formedness rules that `History` lists."""
 
     def __init__(self) -> None:
@@ -369,7 +369,7 @@ class Rules:
                 del self._open[event.process]
 
 
-def typed(event: Event) -> Event:
+def normalize_event(event: Event) -> Event:
     """Return the event with a string outcome converted to `Outcome`, and an integer process converted to a string.
 
     Structs do not validate their fields.  An unrecognized outcome would count as unknown, which could make any history pass.
@@ -400,7 +400,7 @@ def _pair(events: tuple[Event, ...]) -> Iterator[Operation]:
     """Validate the events, and pair invocations with completions into operations."""
     invocations: dict[int, Invoke] = {}
     completions: dict[int, Complete] = {}
-    follow = Rules().follow
+    follow = HistoryValidator().follow
     for event in events:
         follow(event)
         if isinstance(event, Invoke):

@@ -32,7 +32,7 @@ from typing import ClassVar, TypeAlias, cast
 import msgspec
 
 from .history import Event, Incident, Observe
-from .invariants.selectors import excused
+from .invariants.selectors import exemption_reason
 from .verdict import Evidence, Status, Verdict
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]
@@ -424,7 +424,7 @@ class _PersistentState(_Monitor):
 
     def finish(self) -> Verdict:
         if self._exempting_fault and self._verdict is None:
-            return Verdict(self.name, Status.VALID, excused(self._exempting_fault))
+            return Verdict(self.name, Status.VALID, exemption_reason(self._exempting_fault))
         return super().finish()
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:

@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeGuard
 
 from msgspec.structs import replace
 
-from .history import Complete, Event, History, Operation, Outcome, Value, same
+from .history import Complete, Event, History, Operation, Outcome, Value, equal_with_types
 from .specification import SpecificationError
 
 __all__ = ["RETURNS", "doubt_about", "refused", "with_refusals"]
@@ -79,9 +79,9 @@ def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], r
     """Return the ids of the rejected attempts."""
     found, swaps = set(), []
     for one in operations:
-        if one.function not in attempts or one.result is None or not one.ok or same(one.result, one.argument):
+        if one.function not in attempts or one.result is None or not one.ok or equal_with_types(one.result, one.argument):
             continue  # a result that echoes the argument is not a rejection, even if it contains false
-        if one.function == "cas" and not (_has_key(one.argument) and same(one.result, one.argument[1])):
+        if one.function == "cas" and not (_has_key(one.argument) and equal_with_types(one.result, one.argument[1])):
             swaps.append(_swap(one))
         elif one.function != "cas" and _answer(one) is False:
             found.add(one.id)
@@ -122,8 +122,8 @@ def _rejected_under(swaps: Sequence[_Swap], returns: str) -> set[int]:
     if returns == "nothing":
         return set()
     if returns == "changed":
-        return {one.operation.id for one in swaps if one.result is False or same(one.result, 0)}
-    return {one.operation.id for one in swaps if not same(one.result, one.old if returns == "old" else one.new)}
+        return {one.operation.id for one in swaps if one.result is False or equal_with_types(one.result, 0)}
+    return {one.operation.id for one in swaps if not equal_with_types(one.result, one.old if returns == "old" else one.new)}
 
 
 def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[int]:
@@ -132,7 +132,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
     Raises:
         SpecificationError: several conventions fit, and they disagree about some swap.
     """
-    flags = all(type(one.result) is bool or same(one.result, 0) or same(one.result, 1) for one in swaps)
+    flags = all(type(one.result) is bool or equal_with_types(one.result, 0) or equal_with_types(one.result, 1) for one in swaps)
     conventions = [returns for returns in ("old", "new") if not _rejected_under(swaps, returns)]
     if flags:
         conventions.insert(0, "changed")
@@ -142,7 +142,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
         known = {(type(value), value) for given in held for value in (given, given[-1] if isinstance(given, tuple) and given else given)}
         if all((type(one.result), one.result) in known for one in swaps):
             conventions = ["old", "new", "nothing"]
-        elif any(same(one.result, 0) for one in swaps):
+        elif any(equal_with_types(one.result, 0) for one in swaps):
             conventions = ["changed", "nothing"]
         else:
             return {one.operation.id for one in swaps if one.result is False}

@@ -68,13 +68,13 @@ class Call(NamedTuple):
         return self.outcome is not INFO
 
 
-made: Callable[[tuple[str, Value, Value, Outcome]], Call] = partial(tuple.__new__, Call)
+call_from_tuple: Callable[[tuple[str, Value, Value, Outcome]], Call] = partial(tuple.__new__, Call)
 """A fast `Call` constructor that takes a tuple of all four fields.  It takes half the time of `Call(...)`."""
 
 
 def call_of(operation: Operation) -> Call:
     """Return the `Call` of an operation."""
-    return made((operation.function, operation.argument, operation.result, operation.outcome))
+    return call_from_tuple((operation.function, operation.argument, operation.result, operation.outcome))
 
 
 def unknown_of(operation: Operation) -> Call:

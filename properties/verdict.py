@@ -17,9 +17,9 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
-from .history import EVENTS, Event, History, Observe, typed
+from .history import EVENTS, Event, History, Observe, normalize_event
 
-__all__ = ["SAID", "Evidence", "FailedVerdict", "Monitor", "Periodic", "Property", "Status", "Verdict"]
+__all__ = ["STATUS_PHRASES", "Evidence", "FailedVerdict", "Monitor", "Periodic", "Property", "Status", "Verdict"]
 __all__ += ["kinds_of", "observations_of", "verdict_of"]
 
 
@@ -31,7 +31,7 @@ class Status(StrEnum):
     UNKNOWN = "unknown"
 
 
-SAID = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN: "is undecided"}
+STATUS_PHRASES = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN: "is undecided"}
 """The verb phrase that follows a property's name in the text of a verdict."""
 
 
@@ -75,7 +75,7 @@ class Verdict(msgspec.Struct, frozen=True):
         """Format the verdict as the command line prints it: one sentence, followed by the evidence lines."""
         reason = f": {self.reason.rstrip('.')}" if self.reason else ""
         lines = self.evidence.lines if self.evidence is not None else ()
-        return "\n    ".join([f"{self.name} {SAID[self.status]}{reason}.", *lines])
+        return "\n    ".join([f"{self.name} {STATUS_PHRASES[self.status]}{reason}.", *lines])
 
     def __bool__(self) -> bool:
         """Raise an error, because otherwise `assert verdict` would pass for every verdict.
@@ -193,7 +193,7 @@ def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
     """
     monitor = prop.start()
     kinds, names = kinds_of(monitor), observations_of(monitor)
-    for event in events if isinstance(events, History) else map(typed, events):
+    for event in events if isinstance(events, History) else map(normalize_event, events):
         if type(event) not in kinds or (names is not None and type(event) is Observe and names.isdisjoint(event.values)):
             continue
         verdict = monitor.feed(event)

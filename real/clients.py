@@ -7,25 +7,25 @@ from collections.abc import Callable, Mapping
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
-from ..sim.operations import carry_out
+from ..sim.operations import execute_operation
 from ..sim.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
-from .control_channel import Happening, crash_detail
-from .event_log import Diary
+from .control_channel import HostEvent, crash_detail
+from .event_log import RealEventLog
 from .host import RealClient
 
-__all__ = ["Desk", "OwnLine"]
+__all__ = ["ClientRunner", "LocalChannel"]
 
 
-class OwnLine:
+class LocalChannel:
     """The control channel of a host that runs inside the supervisor."""
 
-    def __init__(self, name: str, diary: Diary) -> None:
+    def __init__(self, name: str, diary: RealEventLog) -> None:
         self._name = name
         self._diary = diary
 
-    def tell(self, happening: Happening) -> None:
+    def tell(self, happening: HostEvent) -> None:
         """Record an event in the event log."""
         self._diary.happened(self._name, 1, happening)
 
@@ -33,13 +33,15 @@ class OwnLine:
         """Do nothing, because clients have no injection points."""
 
 
-class Desk:
+class ClientRunner:
     """Runs one client's operations and records them.
 
     `now()` returns the seconds since the run began.  `number()` returns the next operation id, shared by all clients.
     """
 
-    def __init__(self, client: RealClient, scenario: Scenario, diary: Diary, now: Callable[[], float], number: Callable[[], int]) -> None:
+    def __init__(
+        self, client: RealClient, scenario: Scenario, diary: RealEventLog, now: Callable[[], float], number: Callable[[], int]
+    ) -> None:
         self.client = client
         self.dead = False
         self.idle = trio.Event()
@@ -66,7 +68,7 @@ class Desk:
         cause = self._diary.write(began, "invoke", self.client.name, detail, None, invoke)
         self.client.begin(began)
         try:
-            outcome, result, error = await carry_out(self._scenario, spec, self.client, action.arguments)
+            outcome, result, error = await execute_operation(self._scenario, spec, self.client, action.arguments)
             encode_recorded(result, f"operation {spec.name} returned", "return a tuple")
         except trio.Cancelled:
             raise  # the run is over

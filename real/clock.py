@@ -12,7 +12,7 @@ from typing import Any
 
 from ..sim.interpose.times import rebind, wall_clock
 
-__all__ = ["MachineClock", "WallClock"]
+__all__ = ["RealMachineClock", "WallClock"]
 
 
 class WallClock:
@@ -56,7 +56,7 @@ class _CurrentMachine:
         self.clock = clock
 
 
-class MachineClock:
+class RealMachineClock:
     """The supervisor's view of a host's clock.  Setting `offset` calls `changed`."""
 
     def __init__(self, changed: Callable[[], None]) -> None:

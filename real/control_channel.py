@@ -19,16 +19,16 @@ from typing import Protocol, TypeAlias
 import msgspec
 
 from ..properties.history import Value
-from ..sim.frames import authored
+from ..sim.frames import innermost_user_frame
 from .wire import frame
 
-__all__ = ["Crossing", "Happening", "Key", "Line", "ProcessLine", "crash_detail", "happening"]
+__all__ = ["BoundaryHit", "ControlChannel", "HostEvent", "Key", "ProcessChannel", "crash_detail", "make_host_event"]
 
 Key: TypeAlias = tuple[str, int, int]
 """A message's identity across processes: sender, sender's incarnation and send count."""
 
 
-class Happening(msgspec.Struct, frozen=True):
+class HostEvent(msgspec.Struct, frozen=True):
     """An event in a process.  `time` is in seconds on the monotonic clock.
 
     Other events refer to this one by putting its `key` in their `cause`.
@@ -41,16 +41,16 @@ class Happening(msgspec.Struct, frozen=True):
     cause: Key | None = None
 
 
-class Crossing(msgspec.Struct, frozen=True):
+class BoundaryHit(msgspec.Struct, frozen=True):
     """A report that the process is blocked at an injection point with these names, waiting for a one-byte reply."""
 
     boundaries: tuple[str, ...]
 
 
-class Line(Protocol):
+class ControlChannel(Protocol):
     """The channel on which a host reports its events."""
 
-    def tell(self, happening: Happening) -> None:
+    def tell(self, happening: HostEvent) -> None:
         """Report an event."""
         ...
 
@@ -59,7 +59,7 @@ class Line(Protocol):
         ...
 
 
-class ProcessLine:
+class ProcessChannel:
     """A process's control channel over a blocking socket."""
 
     def __init__(self, supervisor: socket) -> None:
@@ -67,14 +67,14 @@ class ProcessLine:
         """The injection points for which a fault is armed."""
         self._supervisor = supervisor
 
-    def tell(self, happening: Happening) -> None:
+    def tell(self, happening: HostEvent) -> None:
         """Send an event to the supervisor."""
         self._write(happening)
 
     def cross(self, *boundaries: str) -> None:
         """If a fault is armed for one of `boundaries`, block until the supervisor replies."""
         if self.armed and not self.armed.isdisjoint(boundaries):
-            self._write(Crossing(boundaries))
+            self._write(BoundaryHit(boundaries))
             if not self._supervisor.recv(1):
                 os._exit(1)  # the supervisor has exited
 
@@ -85,16 +85,16 @@ class ProcessLine:
             os._exit(1)
 
 
-def happening(kind: str, detail: Mapping[str, Value], key: Key | None = None, cause: Key | None = None) -> Happening:
+def make_host_event(kind: str, detail: Mapping[str, Value], key: Key | None = None, cause: Key | None = None) -> HostEvent:
     """Return an event stamped with the current time."""
-    return Happening(time.monotonic(), kind, detail, key, cause)
+    return HostEvent(time.monotonic(), kind, detail, key, cause)
 
 
 def crash_detail(error: BaseException) -> Mapping[str, Value]:
     """Describe an uncaught exception in the format of the simulator's crash events."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
-    frame = authored(error)
+    frame = innermost_user_frame(error)
     where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
     try:
         message = str(error)

@@ -6,9 +6,9 @@ from typing import Any
 
 import msgspec
 
-from .host import Identity
+from .host import RealHostConfig
 
-__all__ = ["Armed", "Conditions", "Cuts", "Go", "Setup", "Told"]
+__all__ = ["ArmedPoints", "Conditions", "Cuts", "ExternalMessage", "Go", "Setup"]
 
 
 class Setup(msgspec.Struct, frozen=True):
@@ -17,7 +17,7 @@ class Setup(msgspec.Struct, frozen=True):
     scenario: str
     mutant: str | None
     version: str
-    identity: Identity
+    identity: RealHostConfig
 
 
 class Go(msgspec.Struct, frozen=True):
@@ -37,13 +37,13 @@ class Conditions(msgspec.Struct, frozen=True):
     clock_offset: float
 
 
-class Armed(msgspec.Struct, frozen=True):
+class ArmedPoints(msgspec.Struct, frozen=True):
     """The injection points for which faults are now armed."""
 
     boundaries: frozenset[str]
 
 
-class Told(msgspec.Struct, frozen=True):
+class ExternalMessage(msgspec.Struct, frozen=True):
     """A message for the program from outside the system under test."""
 
     body: Any

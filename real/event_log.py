@@ -13,9 +13,9 @@ import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
 from ..sim.trace import TraceEvent
-from .control_channel import Happening, Key
+from .control_channel import HostEvent, Key
 
-__all__ = ["Diary"]
+__all__ = ["RealEventLog"]
 
 _TRACED_ONLY = ("send", "deliver", "drop")
 
@@ -30,7 +30,7 @@ class _Entry(msgspec.Struct, frozen=True):
     event: Event | None
 
 
-class Diary:
+class RealEventLog:
     """The event log of one run.  Times count from `began`, a reading of the monotonic clock."""
 
     def __init__(self) -> None:
@@ -62,7 +62,7 @@ class Diary:
         entry = self._entries[number - 1]
         self._entries[number - 1] = msgspec.structs.replace(entry, detail={**entry.detail, **more})
 
-    def happened(self, host: str, incarnation: int, happening: Happening) -> None:
+    def happened(self, host: str, incarnation: int, happening: HostEvent) -> None:
         """Append an event that a host reported."""
         time = happening.time - self.began
         detail = happening.detail

@@ -18,15 +18,15 @@ from ..properties.history import Value
 from ..sim.machine import PLAIN, REPLY, REQUEST, UnknownHost
 from ..sim.noise import keyed_integer
 from ..sim.payload import encode, encode_observed
-from .control_channel import Key, Line, happening
+from .control_channel import ControlChannel, Key, make_host_event
 from .disk import RealDisk
-from .link_filter import Gate
+from .link_filter import LinkFilter
 from .transport import Transport
 
-__all__ = ["Identity", "Parcel", "RealClient", "RealHost"]
+__all__ = ["RealClient", "RealHost", "RealHostConfig", "TransportMessage"]
 
 
-class Identity(msgspec.Struct, frozen=True):
+class RealHostConfig(msgspec.Struct, frozen=True):
     """The configuration that a host receives at startup.
 
     `ports` and `addresses` cover all hosts, by name.  `root` is the folder that serves as this host's disk.
@@ -43,7 +43,7 @@ class Identity(msgspec.Struct, frozen=True):
     addresses: Mapping[str, str]
 
 
-class Parcel(msgspec.Struct, frozen=True):
+class TransportMessage(msgspec.Struct, frozen=True):
     """A message on the wire: its form (plain, request or reply), request number, body, send key and send time."""
 
     form: int
@@ -56,7 +56,7 @@ class Parcel(msgspec.Struct, frozen=True):
 class RealMessage:
     """A received message."""
 
-    def __init__(self, host: RealHost, sender: str, parcel: Parcel) -> None:
+    def __init__(self, host: RealHost, sender: str, parcel: TransportMessage) -> None:
         self._host = host
         self._parcel = parcel
         self.sender = sender
@@ -81,7 +81,7 @@ class _Waiting:
 class RealHost:
     """One incarnation of a host in a real run."""
 
-    def __init__(self, identity: Identity, line: Line) -> None:
+    def __init__(self, identity: RealHostConfig, line: ControlChannel) -> None:
         self.name = identity.name
         self.incarnation = identity.incarnation
         self.peers = tuple(name for name in identity.system if name != identity.name)
@@ -91,7 +91,7 @@ class RealHost:
             identity.ports,
             identity.addresses,
             identity.secret,
-            gate=Gate(),
+            gate=LinkFilter(),
             arrived=self._arrived,
             lost=self._lost,
         )
@@ -124,13 +124,13 @@ class RealHost:
         self._line.cross("send")
         self._sends += 1
         key = self.name, self.incarnation, self._sends
-        sending = happening("send", {"to": to, "body": body, "boundary": self._sends}, key=key)
+        sending = make_host_event("send", {"to": to, "body": body, "boundary": self._sends}, key=key)
         self._line.tell(sending)
-        self.transport.send(to, Parcel(form, request, body, key, sending.time))
+        self.transport.send(to, TransportMessage(form, request, body, key, sending.time))
 
     def tell(self, body: Value) -> None:
         """Deliver a message from the supervisor.  Its sender is "world"."""
-        self._put.send_nowait(RealMessage(self, "world", Parcel(PLAIN, 0, body, ("world", 0, 0), 0.0)))
+        self._put.send_nowait(RealMessage(self, "world", TransportMessage(PLAIN, 0, body, ("world", 0, 0), 0.0)))
 
     async def receive(self) -> RealMessage:
         """Wait for the next message and return it."""
@@ -149,11 +149,11 @@ class RealHost:
             del self._replies[number]
         return waiting.body
 
-    def _arrived(self, sender: str, parcel: Parcel) -> None:
+    def _arrived(self, sender: str, parcel: TransportMessage) -> None:
         self._line.cross("deliver")
         self._deliveries += 1
         detail = {"sender": sender, "body": parcel.body, "sent": parcel.sent, "boundary": self._deliveries}
-        self._line.tell(happening("deliver", detail, cause=parcel.key))
+        self._line.tell(make_host_event("deliver", detail, cause=parcel.key))
         if parcel.form != REPLY:
             self._put.send_nowait(RealMessage(self, sender, parcel))
         elif parcel.request in self._replies:
@@ -161,15 +161,15 @@ class RealHost:
             waiting.body = parcel.body
             waiting.answered.set()
 
-    def _lost(self, sender: str, to: str, parcel: Parcel, why: str) -> None:
-        self._line.tell(happening("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
+    def _lost(self, sender: str, to: str, parcel: TransportMessage, why: str) -> None:
+        self._line.tell(make_host_event("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
 
     # -- reporting to the supervisor --------------------------------------------------------------
 
     def observe(self, **values: Value) -> None:
         """Report named values of this host's state to the supervisor."""
         encode_observed(values, self.name)  # raises if a value cannot be recorded
-        self._line.tell(happening("observe", values))
+        self._line.tell(make_host_event("observe", values))
 
     def sometimes(self, name: str, condition: object = True) -> None:
         """Do nothing.  These conditions are counted only in simulated runs."""
@@ -182,7 +182,7 @@ class RealHost:
 class RealClient(RealHost):
     """The host on which a client's operations run.  See `sim.scenario.Client`."""
 
-    def __init__(self, identity: Identity, line: Line) -> None:
+    def __init__(self, identity: RealHostConfig, line: ControlChannel) -> None:
         super().__init__(identity, line)
         self.servers: Sequence[str] = identity.system
         self.memory: dict[str, Value] = {}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import trio
 
-__all__ = ["Gate"]
+__all__ = ["LinkFilter"]
 
 
-class Gate:
+class LinkFilter:
     """The set of directed links (from, to) that are cut, with a way to wait until they heal."""
 
     def __init__(self) -> None:

@@ -21,15 +21,15 @@ import trio
 
 from ..explore.determinism.confirm import fresh_environment
 from ..properties.history import Value
-from ..sim.disk.errors import DiskTroubles
+from ..sim.disk.errors import ActiveDiskEffects
 from ..sim.memory import MemoryLimits
-from ..sim.targeting import Armed
-from .clock import MachineClock
-from .control_channel import Crossing, Happening
-from .control_messages import Armed as ArmedBoundaries
-from .control_messages import Conditions, Cuts, Go, Setup, Told
+from ..sim.targeting import ArmedFault
+from .clock import RealMachineClock
+from .control_channel import BoundaryHit, HostEvent
+from .control_messages import ArmedPoints as ArmedBoundaries
+from .control_messages import Conditions, Cuts, ExternalMessage, Go, Setup
 from .disk_image import RealImage
-from .wire import Frames, frame
+from .wire import PickleFrameDecoder, frame
 
 __all__ = ["RealMachine"]
 
@@ -44,7 +44,7 @@ class RealMachine:
     """One host.  `folder` holds its disk and output.  `setup` builds the first message for each new incarnation."""
 
     slow = 0.0
-    disk_troubles = DiskTroubles()
+    disk_troubles = ActiveDiskEffects()
     """Always empty, because disk errors cannot be injected into a real disk."""
 
     def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup]) -> None:
@@ -56,10 +56,10 @@ class RealMachine:
         self.incarnation = 0
         self.version = ""
         self.memory_limits = MemoryLimits(self._send_conditions)
-        self.clock = MachineClock(self._send_conditions)
+        self.clock = RealMachineClock(self._send_conditions)
         self.disk = RealImage(folder / "disk")
         self.observed: dict[str, Value] = {}
-        self.armed: dict[str, list[Armed]] = {}
+        self.armed: dict[str, list[ArmedFault]] = {}
         self.state = "down"
         self.silent = trio.Event()
         """Set once all reports of the last process have been read."""
@@ -128,14 +128,14 @@ class RealMachine:
         """True while messages for the process are still queued."""
         return self._orders is not None and bool(self._partial_frame or self._outbox)
 
-    async def listen(self, news: trio.socket.SocketType, heard: Callable[[Happening], None], stood: Callable[[Crossing], None]) -> None:
+    async def listen(self, news: trio.socket.SocketType, heard: Callable[[HostEvent], None], stood: Callable[[BoundaryHit], None]) -> None:
         """Read the process's reports until it exits.  Pass events to `heard` and hits on injection points to `stood`."""
-        frames = Frames()
+        frames = PickleFrameDecoder()
         with news:
             try:
                 while data := await news.recv(65536):
                     for report in frames.feed(data):
-                        if isinstance(report, Crossing):
+                        if isinstance(report, BoundaryHit):
                             stood(report)
                         else:
                             heard(report)
@@ -188,7 +188,7 @@ class RealMachine:
     # -- messages to the process ------------------------------------------------------------------
 
     def order(self, what: object) -> None:
-        """Queue a message for the process.  A `Cuts`, `Armed` or `Conditions` message replaces a queued one of the same type."""
+        """Queue a message for the process.  A `Cuts`, `ArmedPoints` or `Conditions` message replaces a queued one of the same type."""
         if isinstance(what, Cuts | ArmedBoundaries | Conditions):
             self._outbox = [other for other in self._outbox if type(other) is not type(what)]
         self._outbox.append(what)
@@ -229,7 +229,7 @@ class RealMachine:
 
     def tell(self, body: Value) -> None:
         """Send the program a message from outside the system under test."""
-        self.order(Told(body))
+        self.order(ExternalMessage(body))
 
     # -- injection points -------------------------------------------------------------------------
 
@@ -237,12 +237,12 @@ class RealMachine:
         """Select the version for the next start.  The process looks up that version's program itself."""
         self.version = version
 
-    def arm(self, armed: Armed) -> None:
+    def arm(self, armed: ArmedFault) -> None:
         """Arm an action for one of this host's injection points."""
         self.armed.setdefault(armed.event, []).append(armed)
         self._rearm()
 
-    def disarm(self, armed: Armed) -> None:
+    def disarm(self, armed: ArmedFault) -> None:
         """Disarm an action, if it is armed."""
         waiting = self.armed.get(armed.event, [])
         if armed in waiting:

@@ -17,11 +17,11 @@ import trio
 from ..explore.catalog import find_scenario
 from ..sim.host import Program
 from .clock import WallClock
-from .control_channel import ProcessLine, crash_detail, happening
-from .control_messages import Armed, Conditions, Cuts, Go, Setup, Told
-from .host import Identity, RealHost
+from .control_channel import ProcessChannel, crash_detail, make_host_event
+from .control_messages import ArmedPoints, Conditions, Cuts, ExternalMessage, Go, Setup
+from .host import RealHost, RealHostConfig
 from .sockets import install
-from .wire import Frames, receive
+from .wire import PickleFrameDecoder, receive
 
 _PR_SET_PDEATHSIG = 1
 
@@ -29,7 +29,7 @@ _PR_SET_PDEATHSIG = 1
 def main(up: int, orders: int) -> None:
     """Receive the setup message, load the program and run it."""
     _die_with_the_supervisor()
-    line = ProcessLine(socket.socket(fileno=up))
+    line = ProcessChannel(socket.socket(fileno=up))
     source = socket.socket(fileno=orders)
     try:
         setup = receive(source)
@@ -48,28 +48,28 @@ def _die_with_the_supervisor() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-async def _run_program(identity: Identity, program: Program, line: ProcessLine, source: socket.socket) -> None:
+async def _run_program(identity: RealHostConfig, program: Program, line: ProcessChannel, source: socket.socket) -> None:
     go = trio.Event()
     host = RealHost(identity, line)
     async with trio.open_nursery() as nursery:
         await nursery.start(host.transport.run)
         nursery.start_soon(_handle_commands, trio.socket.from_stdlib_socket(source), host, line, go)
         install(identity.name, identity.addresses, identity.ports, host.transport.gate)
-        line.tell(happening("ready", {}))
+        line.tell(make_host_event("ready", {}))
         await go.wait()
         try:
             await program(host)
         except trio.Cancelled:
             raise  # one of the runtime's own tasks failed
         except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
-            line.tell(happening("crash", crash_detail(error)))
+            line.tell(make_host_event("crash", crash_detail(error)))
             os._exit(1)
-        line.tell(happening("exit", {}))
+        line.tell(make_host_event("exit", {}))
         os._exit(0)
 
 
-async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessLine, go: trio.Event) -> None:
-    frames, clock = Frames(), WallClock()
+async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessChannel, go: trio.Event) -> None:
+    frames, clock = PickleFrameDecoder(), WallClock()
     while data := await source.recv(65536):
         for order in frames.feed(data):
             match order:
@@ -77,12 +77,12 @@ async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line:
                     go.set()
                 case Cuts(links):
                     host.transport.gate.set(links)
-                case Armed(boundaries):
+                case ArmedPoints(boundaries):
                     line.armed = boundaries
                 case Conditions(memory_limit, clock_offset):
                     host.memory_limit = memory_limit
                     clock.set(clock_offset)
-                case Told(body):
+                case ExternalMessage(body):
                     host.tell(body)
     os._exit(1)  # the supervisor has exited
 

@@ -21,20 +21,20 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History
 from ..properties.invariants.safety import NoCrash
 from ..sim import codec
-from ..sim.call_targets import asked
+from ..sim.call_targets import find_call_targets
 from ..sim.fault import ANY
-from ..sim.injection import lasting
+from ..sim.injection import has_active_faults
 from ..sim.membership import SPARE
-from ..sim.monitoring import judged
+from ..sim.monitoring import check_events
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import Call, Inject, Schedule
 from ..sim.session import LINGER
-from ..sim.targeting import Armed
-from ..sim.validation import validated
-from .clients import Desk, OwnLine
+from ..sim.targeting import ArmedFault
+from ..sim.validation import first_scenario_problem
+from .clients import ClientRunner, LocalChannel
 from .control_messages import Setup
-from .host import Identity, RealClient
+from .host import RealClient, RealHostConfig
 from .machine import OUTPUT, RealMachine
 from .sockets import addresses_for, resolving
 from .wire import SECRET_SIZE
@@ -86,7 +86,7 @@ def run_for_real(
         PropertyError: A property raised an error.
     """
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
-    problem = validated(kind)
+    problem = first_scenario_problem(kind)
     if problem is not None:
         raise ScenarioError(problem)
     try:
@@ -204,18 +204,18 @@ class _RealRun:
         resized = msgspec.json.encode([self.reference, self.schedule.mutant, sizes]).decode()
         return Setup(f"{Resized.__module__}:{Resized.__name__}", resized, machine.version, identity)
 
-    def _identity(self, name: str, incarnation: int) -> Identity:
+    def _identity(self, name: str, incarnation: int) -> RealHostConfig:
         root = self.folder / name / "disk"
         root.mkdir(parents=True, exist_ok=True)
-        return Identity(
+        return RealHostConfig(
             name, self.world.members, incarnation, root, self.schedule.seed, self.settings, self.ports, self.secret, self.addresses
         )
 
-    async def _clients(self) -> dict[str, Desk]:
+    async def _clients(self) -> dict[str, ClientRunner]:
         desks = {}
         for name in self.kind.client_names():
-            client = RealClient(self._identity(name, 1), OwnLine(name, self.world.diary))
-            desks[name] = Desk(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
+            client = RealClient(self._identity(name, 1), LocalChannel(name, self.world.diary))
+            desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
             await self.nursery.start(client.transport.run)
         return desks
 
@@ -240,7 +240,7 @@ class _RealRun:
 
     # -- actions ----------------------------------------------------------------------------------
 
-    async def _act(self, desks: Mapping[str, Desk]) -> None:
+    async def _act(self, desks: Mapping[str, ClientRunner]) -> None:
         for number, action in enumerate(self.schedule.actions):
             await self._sleep_until(action.at)
             del self.missed[number]
@@ -271,7 +271,7 @@ class _RealRun:
         if self.stop():
             raise _StoppedError
 
-    def _call(self, desks: Mapping[str, Desk], action: Call) -> bool:
+    def _call(self, desks: Mapping[str, ClientRunner], action: Call) -> bool:
         spec, desk = self.operations.get(action.operation), desks.get(action.client)
         if spec is None or desk is None:
             what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
@@ -308,17 +308,17 @@ class _RealRun:
                 self._inject(number, action)
 
         role = None if machine is not None or boundary.host == ANY else boundary.host
-        armed = Armed(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
+        armed = ArmedFault(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
         for each in machines:
             each.arm(armed)
 
     # -- recovery and results ---------------------------------------------------------------------
 
-    async def _recover(self, desks: Mapping[str, Desk]) -> None:
+    async def _recover(self, desks: Mapping[str, ClientRunner]) -> None:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
-        if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and lasting(world.as_world())):
+        if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world.as_world())):
             self.calmed = world.now
         index = world.incident("calm")
         for number, action in self.waiting.items():
@@ -340,7 +340,7 @@ class _RealRun:
                 if spec.final and self._call(desks, Call(world.now, first.client.name, spec.name)):
                     await self._wait_idle(first)
 
-    async def _wait_idle(self, desk: Desk) -> None:
+    async def _wait_idle(self, desk: ClientRunner) -> None:
         with trio.move_on_after(LONGEST_OPERATION):
             while not desk.idle.is_set():
                 await self._poll()
@@ -361,7 +361,7 @@ class _RealRun:
             digest="",
             ended=ended,
             history=History(events),
-            verdicts=tuple(judged(prop, events) for prop in properties) if self.judge else (),
+            verdicts=tuple(check_events(prop, events) for prop in properties) if self.judge else (),
             strikes=world.fault_ends.annotate(strikes),
             statistics=Statistics(
                 events=len(trace),
@@ -374,7 +374,7 @@ class _RealRun:
             trace=trace,
             calmed=self.calmed,
             missed=missed,
-            asked=asked(self.schedule.actions, missed, trace, world.system),
+            asked=find_call_targets(self.schedule.actions, missed, trace, world.system),
         )
 
     @staticmethod

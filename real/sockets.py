@@ -22,7 +22,7 @@ from typing import Any
 
 import trio
 
-from .link_filter import Gate
+from .link_filter import LinkFilter
 
 __all__ = ["addresses_for", "install", "resolving"]
 
@@ -58,7 +58,7 @@ def _resolver(addresses: Mapping[str, str]) -> Any:
     return getaddrinfo
 
 
-def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], gate: Gate) -> None:
+def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], gate: LinkFilter) -> None:
     """Patch this process's sockets so that it acts as the host `name`.  Call this inside `trio.run`."""
     own = addresses[name]
     replaced: dict[str, Any] = {"bind": _bind(own), **{method: _connect(method, own, addresses) for method in ("connect", "connect_ex")}}
@@ -97,7 +97,7 @@ def _connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..
 
 
 class _Factory(trio.abc.SocketFactory):
-    def __init__(self, name: str, names: Mapping[str, str], transport: frozenset[int], gate: Gate) -> None:
+    def __init__(self, name: str, names: Mapping[str, str], transport: frozenset[int], gate: LinkFilter) -> None:
         self._name = name
         self._names = names
         self._transport = transport

@@ -14,8 +14,8 @@ from typing import Any
 
 import trio
 
-from .link_filter import Gate
-from .wire import SECRET_SIZE, FrameError, Frames, frame
+from .link_filter import LinkFilter
+from .wire import SECRET_SIZE, FrameError, PickleFrameDecoder, frame
 
 __all__ = ["Transport"]
 
@@ -45,7 +45,7 @@ class Transport:
         addresses: Mapping[str, str],
         secret: bytes,
         *,
-        gate: Gate,
+        gate: LinkFilter,
         arrived: Callable[[str, Any], None],
         lost: Callable[[str, str, Any, str], None],
     ) -> None:
@@ -145,7 +145,7 @@ class Transport:
                 secret_read += data
             if not hmac.compare_digest(bytes(secret_read), self._secret):
                 return
-            frames, sender = Frames(), ""
+            frames, sender = PickleFrameDecoder(), ""
             async for piece in stream:
                 for item in frames.feed(piece):
                     if not sender:

@@ -13,7 +13,7 @@ from socket import socket
 from struct import Struct
 from typing import Any
 
-__all__ = ["LONGEST", "SECRET_SIZE", "FrameError", "Frames", "frame", "receive"]
+__all__ = ["LONGEST", "SECRET_SIZE", "FrameError", "PickleFrameDecoder", "frame", "receive"]
 
 LONGEST = 1 << 28
 """The maximum frame size in bytes."""
@@ -44,7 +44,7 @@ def frame(value: object) -> bytes:
     return _length.pack(len(body)) + body
 
 
-class Frames:
+class PickleFrameDecoder:
     """An incremental decoder that splits a byte stream into frames."""
 
     def __init__(self) -> None:

@@ -17,10 +17,10 @@ from ..properties.history import Value
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.fault_ends import FaultEnds
 from ..sim.injection import end as end_fault
-from ..sim.injection import outcome, strike
+from ..sim.injection import inject_fault, outcome_detail
 from ..sim.membership import REMOVED, SPARE, Membership
-from .control_channel import Crossing, Happening
-from .event_log import Diary
+from .control_channel import BoundaryHit, HostEvent
+from .event_log import RealEventLog
 from .machine import RealMachine
 from .network import RealNetwork
 
@@ -51,7 +51,7 @@ class RealWorld(Membership[RealMachine]):
         self.seed = seed
         self.tolerates = tolerates
         self.scenario: Scenario | None = scenario
-        self.diary = Diary()
+        self.diary = RealEventLog()
         self.network = RealNetwork(self._cuts_changed)
         self.failed: Exception | None = None
         self.over = False
@@ -91,7 +91,7 @@ class RealWorld(Membership[RealMachine]):
         incarnation = machine.incarnation
         reported_exit = False
 
-        def on_event(happening: Happening) -> None:
+        def on_event(happening: HostEvent) -> None:
             nonlocal reported_exit
             if happening.kind == "ready":
                 ready()
@@ -101,7 +101,7 @@ class RealWorld(Membership[RealMachine]):
             reported_exit = reported_exit or happening.kind in ("exit", "crash")
             self.diary.happened(machine.name, incarnation, happening)
 
-        def on_injection_point(crossing: Crossing) -> None:
+        def on_injection_point(crossing: BoundaryHit) -> None:
             if machine.alive and machine.incarnation == incarnation:
                 self.cross(machine, *crossing.boundaries)
                 machine.go_on()
@@ -178,8 +178,8 @@ class RealWorld(Membership[RealMachine]):
         outer = self.strike_index, self.strike_action, self.striking
         index = self.strike_index = self.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         self.strike_action, self.striking = number, fault
-        result = strike(fault, number, self.as_world()) if fault.for_real else _NOT_FOR_REAL
-        self.diary.amend(index, outcome(result))
+        result = inject_fault(fault, number, self.as_world()) if fault.for_real else _NOT_FOR_REAL
+        self.diary.amend(index, outcome_detail(result))
         self.strike_index, self.strike_action, self.striking = outer
         return index, result
 

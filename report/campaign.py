@@ -7,17 +7,17 @@ from collections.abc import Mapping
 
 import msgspec
 
-from .formatting import clean, counted
+from .formatting import clean, format_count
 from .page import render_template
 from .stats import Tally
 
-__all__ = ["CampaignReport", "Group", "campaign_page", "failure_lines", "seed_lines"]
+__all__ = ["CampaignReport", "FailureGroup", "campaign_page", "failure_lines", "seed_lines"]
 
 SEEDS = 8
 """The most seeds that are listed individually."""
 
 
-class Group(msgspec.Struct, frozen=True):
+class FailureGroup(msgspec.Struct, frozen=True):
     """The failures that share a property and an evidence kind.
 
     There are `times` of them, from `seeds` different seeds.  `reason` and `actions` describe the one with the fewest actions, which is
@@ -43,14 +43,14 @@ class CampaignReport(msgspec.Struct, frozen=True):
     faults: str | None
     seeds: Mapping[int, int]
     tally: Tally
-    groups: tuple[Group, ...]
+    groups: tuple[FailureGroup, ...]
 
 
 def seed_lines(seeds: Mapping[int, int]) -> list[str]:
     """Return lines with the number of schedules per seed, or one total if there are many seeds."""
     if len(seeds) <= SEEDS:
-        return [f"Seed {seed}: {counted(number, 'schedule')}." for seed, number in seeds.items()]
-    return [f"{len(seeds):,} seeds: {counted(sum(seeds.values()), 'schedule')}."]
+        return [f"Seed {seed}: {format_count(number, 'schedule')}." for seed, number in seeds.items()]
+    return [f"{len(seeds):,} seeds: {format_count(sum(seeds.values()), 'schedule')}."]
 
 
 def failure_lines(report: CampaignReport) -> list[str]:
@@ -60,14 +60,14 @@ def failure_lines(report: CampaignReport) -> list[str]:
         of = f" of {group.seeds} seeds" if group.seeds > 1 else ""
         lines += [
             "",
-            f"{clean(group.property, 80)} fails: {clean(group.kind, 80)}, in {counted(group.times, 'schedule')}{of}",
+            f"{clean(group.property, 80)} fails: {clean(group.kind, 80)}, in {format_count(group.times, 'schedule')}{of}",
             f"    {clean(group.reason, 300)}",
-            f"    shrink the shortest, of {counted(group.actions, 'action')}: {command(report, group)}",
+            f"    shrink the shortest, of {format_count(group.actions, 'action')}: {command(report, group)}",
         ]
     return lines
 
 
-def command(report: CampaignReport, group: Group) -> str:
+def command(report: CampaignReport, group: FailureGroup) -> str:
     """Return the command that reruns and shrinks the shortest failure of a group."""
     chosen = ["--seed", str(group.seed), "--start", str(group.number), "--examples", str(group.number + 1)]
     words = ["killpoint", "explore", report.scenario, *chosen]

@@ -6,18 +6,18 @@ from typing import Literal
 
 import msgspec
 
-from .formatting import clean, counted
+from .formatting import clean, format_count
 
-__all__ = ["CrashReport", "CrashSite", "DiskCall", "FileState", "Source", "Suggestion", "crash_report_lines", "place_text"]
+__all__ = ["CrashReport", "CrashSite", "CrashedFile", "DiskCall", "SourceLine", "Suggestion", "crash_report_lines", "place_text"]
 
 
-class Source(msgspec.Struct, frozen=True):
+class SourceLine(msgspec.Struct, frozen=True):
     """A line of a program.  If it is in an installed package, `caller` is the innermost line of the user's own code."""
 
     file: str
     line: int
     function: str
-    caller: Source | None = None
+    caller: SourceLine | None = None
 
 
 class DiskCall(msgspec.Struct, frozen=True):
@@ -25,10 +25,10 @@ class DiskCall(msgspec.Struct, frozen=True):
 
     call: str
     path: str
-    source: Source | None
+    source: SourceLine | None
 
 
-class FileState(msgspec.Struct, frozen=True):
+class CrashedFile(msgspec.Struct, frozen=True):
     """A path after a crash.  Sizes are in bytes, and None for anything but an existing regular file.
 
     Attributes:
@@ -62,7 +62,7 @@ class CrashSite(msgspec.Struct, frozen=True):
     after: DiskCall | None
     lost: tuple[DiskCall, ...]
     more_lost: int
-    files: tuple[FileState, ...]
+    files: tuple[CrashedFile, ...]
     more_files: int
 
 
@@ -72,7 +72,7 @@ class Suggestion(msgspec.Struct, frozen=True):
     kind: Literal["fsync-before-rename", "fsync-directory", "fsync-file", "in-place", "torn-append"]
     host: str
     path: str
-    source: Source | None
+    source: SourceLine | None
     problem: str
     fix: str
 
@@ -86,7 +86,7 @@ class CrashReport(msgspec.Struct, frozen=True):
     note: str = ""
 
 
-def place_text(source: Source | None) -> str:
+def place_text(source: SourceLine | None) -> str:
     """Return ` at store.py:12` with its leading space, or an empty string if the line is not known."""
     if source is None:
         return ""
@@ -114,7 +114,7 @@ def _site_lines(crash: CrashSite) -> list[str]:
     elif crash.after is not None:
         heading += f" after {_call_text(crash.after)}"
     lines = [f"{heading}.", *(f"    lost: {_call_text(call)}" for call in crash.lost)]
-    lines += [f"    lost: {counted(crash.more_lost, 'more call')}"] if crash.more_lost else []
+    lines += [f"    lost: {format_count(crash.more_lost, 'more call')}"] if crash.more_lost else []
     lines.append("Files after the crash:" if crash.files else "Files after the crash: none.")
     rows = [(clean(file.path, 80), _size_text(file), file) for file in crash.files]
     paths, sizes = max((len(row[0]) for row in rows), default=0), max((len(row[1]) for row in rows), default=0)
@@ -130,5 +130,5 @@ def _call_text(call: DiskCall) -> str:
     return f"{call.call} of {clean(call.path or '.', 160)}{place_text(call.source)}"
 
 
-def _size_text(file: FileState) -> str:
-    return file.kind if file.size is None else counted(file.size, "byte")
+def _size_text(file: CrashedFile) -> str:
+    return file.kind if file.size is None else format_count(file.size, "byte")

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 import msgspec
 
 from ..sim.disk.states import COUNTLESS
-from .formatting import clean, counted
+from .formatting import clean, format_count
 from .verdicts import columns
 
-__all__ = ["Coverage", "Row", "coverage_text", "crash_table"]
+__all__ = ["DiskStateCoverage", "Row", "coverage_text", "crash_table"]
 
 
 class Row(msgspec.Struct):
@@ -41,7 +41,7 @@ class Row(msgspec.Struct):
         return self.kills + self.power_losses + self.again
 
 
-class Coverage(msgspec.Struct):
+class DiskStateCoverage(msgspec.Struct):
     """How many of the possible disk states a sweep covers.
 
     `complete` and `sampled` count injection points.  `covered` and `possible` count states, summed over the sampled points.  `possible` is
@@ -54,7 +54,7 @@ class Coverage(msgspec.Struct):
     possible: int = 0
 
 
-def coverage_text(coverage: Coverage, limit: int) -> str:
+def coverage_text(coverage: DiskStateCoverage, limit: int) -> str:
     """Describe the coverage of a sweep that samples where an injection point has more than `limit` disk states."""
     if not coverage.sampled:
         return f"Disk states: all of them at every injection point (the limit is --states {limit})."
@@ -97,5 +97,5 @@ def crash_table(rows: Iterable[Row]) -> list[str]:
 
 
 def _failed(row: Row, *, alone: bool) -> str:
-    what = ", ".join(f"{clean(name, 60)} {counted(number, 'time')}" for name, number in row.failed.items())
+    what = ", ".join(f"{clean(name, 60)} {format_count(number, 'time')}" for name, number in row.failed.items())
     return what if alone else f"{clean(row.host, 40)}: {what}"

@@ -16,11 +16,11 @@ from itertools import zip_longest
 import msgspec
 
 from ..properties.history import Operation, Outcome, render
-from ..sim.digest import canonical
+from ..sim.digest import encode_detail
 from ..sim.record import Record
 from ..sim.schedule import Action, Override, Schedule
 from ..sim.trace import TraceEvent
-from .formatting import call_text, clean, message_name, scheduled, seconds, value_text
+from .formatting import call_text, clean, format_action_time, message_name, seconds, value_text
 from .text import action_text, override_text
 
 __all__ = ["WINDOW", "Change", "first_difference", "later_changes", "operation_changes", "schedule_changes"]
@@ -73,7 +73,7 @@ def _key(event: TraceEvent, ignored: Mapping[str, tuple[str, ...]]) -> tuple[obj
     skipped = ignored.get(event.kind, ())
     detail = {name: value for name, value in event.detail.items() if name not in skipped}
     # The encoding of a struct leaves out its class.
-    return event.kind, event.host, message_name(detail.get("body")), canonical(detail)
+    return event.kind, event.host, message_name(detail.get("body")), encode_detail(detail)
 
 
 def operation_changes(a: Record, b: Record) -> list[tuple[str, str, str]]:
@@ -102,7 +102,7 @@ def _operations(record: Record) -> dict[tuple[float, str, str], Operation]:
 
 
 def _outcome_key(operation: Operation | None) -> object:
-    return None if operation is None else (operation.outcome, canonical(operation.result))
+    return None if operation is None else (operation.outcome, encode_detail(operation.result))
 
 
 def _outcome_text(operation: Operation | None) -> str:
@@ -139,6 +139,6 @@ def _surplus(own: Iterable[Action | Override], other: Iterable[Action | Override
         if left[repr(item)] >= 0:
             continue
         if isinstance(item, Action):
-            yield " ".join((scheduled(item.at), *action_text(item, at_length=True))).strip()
+            yield " ".join((format_action_time(item.at), *action_text(item, at_length=True))).strip()
         else:
             yield clean(override_text(item))

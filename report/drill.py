@@ -12,10 +12,10 @@ import msgspec
 
 from ..properties.verdict import Status, Verdict
 
-__all__ = ["Call", "Check", "Counts", "DrillReport", "Lane", "Moment", "Stretch"]
+__all__ = ["Counts", "DrillCall", "DrillCheck", "DrillLane", "DrillReport", "Stretch", "TimelineEntry"]
 
 
-class Moment(msgspec.Struct, frozen=True):
+class TimelineEntry(msgspec.Struct, frozen=True):
     """One entry of the timeline, in seconds from the beginning of the run.
 
     `kind` is `injected`, `symptom`, `detected`, `degraded`, `failover`, `recovered`, `violation` or `calm`.
@@ -26,7 +26,7 @@ class Moment(msgspec.Struct, frozen=True):
     text: str
 
 
-class Check(msgspec.Struct, frozen=True):
+class DrillCheck(msgspec.Struct, frozen=True):
     """One check of a drill.  `name` states the requirement, and `said` describes what was observed."""
 
     name: str
@@ -65,14 +65,14 @@ class Stretch(msgspec.Struct, frozen=True):
     label: str = ""
 
 
-class Lane(msgspec.Struct, frozen=True):
+class DrillLane(msgspec.Struct, frozen=True):
     """The row of one host in the diagram."""
 
     host: str
     stretches: tuple[Stretch, ...]
 
 
-class Call(msgspec.Struct, frozen=True):
+class DrillCall(msgspec.Struct, frozen=True):
     """One client call in the picture: when it began, how long it took (seconds), and how it ended (`ok`, `fail`, `info`)."""
 
     begin: float
@@ -106,15 +106,15 @@ class DrillReport(msgspec.Struct, frozen=True):
     struck: tuple[str, ...]
     expected: str
     status: Status
-    checks: tuple[Check, ...]
-    moments: tuple[Moment, ...]
+    checks: tuple[DrillCheck, ...]
+    moments: tuple[TimelineEntry, ...]
     counts: Counts
     gone: str
     verdicts: tuple[Verdict, ...]
     evidence: tuple[str, ...]
     ended: float
-    lanes: tuple[Lane, ...]
-    calls: tuple[Call, ...]
+    lanes: tuple[DrillLane, ...]
+    calls: tuple[DrillCall, ...]
     first_role: str
     command: str
     replay: str = ""
@@ -128,7 +128,7 @@ class DrillReport(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, date=begun.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"))
 
     @property
-    def timeline(self) -> tuple[Moment, ...]:
+    def timeline(self) -> tuple[TimelineEntry, ...]:
         """The moments to show.  If the degraded mode is the failover, it appears once, as the failover."""
         return tuple(moment for moment in self.moments if moment.kind != "degraded" or moment.time != self.at("failover"))
 

@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 import msgspec
 
 from ..properties.verdict import Status
-from .drill import Check, DrillReport
+from .drill import DrillCheck, DrillReport
 from .drill_text import COUNTS
 
 __all__ = ["drill_journal"]
@@ -98,7 +98,7 @@ def _activity(kind: str, name: str, report: DrillReport) -> dict[str, object]:
 
 
 def _state(
-    checks: Iterable[Check], report: DrillReport, begun: datetime, start: float, end: float, *, met: bool | None = None
+    checks: Iterable[DrillCheck], report: DrillReport, begun: datetime, start: float, end: float, *, met: bool | None = None
 ) -> dict[str, object]:
     probes = []
     for check in checks:
@@ -108,7 +108,7 @@ def _state(
     return {"steady_state_met": all(bool(probe["tolerance_met"]) for probe in probes) if met is None else met, "probes": probes}
 
 
-def _activity_result(activity: dict[str, object], check: Check | None, begun: datetime, start: float, end: float) -> dict[str, object]:
+def _activity_result(activity: dict[str, object], check: DrillCheck | None, begun: datetime, start: float, end: float) -> dict[str, object]:
     return {
         "activity": activity,
         "output": None if check is None else check.said,

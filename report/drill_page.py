@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import floor, log10
 
-from .drill import DrillReport, Lane
-from .drill_text import COUNTS, KINDS, count_text, identity, lost_text, took
+from .drill import DrillLane, DrillReport
+from .drill_text import COUNTS, KINDS, count_text, format_drill_seconds, identity, lost_text
 from .formatting import clean
 from .page import render_template
 
@@ -48,7 +48,7 @@ def drill_page(report: DrillReport) -> str:
         lost=lost_text(report),
         identity=identity(report),
         labels=KINDS,
-        format_seconds=took,
+        format_seconds=format_drill_seconds,
     )
 
 
@@ -112,12 +112,12 @@ class _Diagram:
             seconds = SHORTEST * 10**power
             yield self._y(seconds), f"{seconds:g} s" if seconds >= 1 else f"{seconds * 1000:g} ms"
 
-    def lanes(self) -> Iterator[tuple[Lane, str, int]]:
+    def lanes(self) -> Iterator[tuple[DrillLane, str, int]]:
         """Yield (lane, shortened host name, y) for each host."""
         for row, lane in enumerate(self.report.lanes):
             yield lane, _shorten_host(lane.host), self.top + row * LANE
 
-    def bars(self, lane: Lane) -> Iterator[tuple[str, float, float, str, str]]:
+    def bars(self, lane: DrillLane) -> Iterator[tuple[str, float, float, str, str]]:
         """Yield (CSS class, x, width, label, tooltip) for each visible state of a host.  The label is empty if it does not fit."""
         # Roles come first, so that faults are drawn over them.
         for stretch in sorted(lane.stretches, key=lambda one: one.kind != "role"):

@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterable, Sequence
 
 from .drill import Counts, DrillReport
-from .formatting import clean, counted
-from .verdicts import columns, indented
+from .formatting import clean, format_count
+from .verdicts import columns, indent_lines
 
 __all__ = [
     "COUNTS",
@@ -19,10 +19,10 @@ __all__ = [
     "drill_lines",
     "drill_markdown",
     "drill_table",
+    "format_drill_seconds",
     "identity",
     "lost_text",
     "summary_markdown",
-    "took",
 ]
 
 KINDS = {
@@ -49,7 +49,7 @@ def count_text(counts: Counts, name: str) -> str:
     return "not checked" if number is None else f"{number:,}"
 
 
-def took(seconds: float | None) -> str:
+def format_drill_seconds(seconds: float | None) -> str:
     """Format a duration in seconds, or `-` for None."""
     return "-" if seconds is None else f"{seconds:.3f} s"
 
@@ -63,7 +63,7 @@ def identity(report: DrillReport) -> list[tuple[str, str]]:
     return [
         *([("date", report.date)] if report.date else []),
         ("scenario", f"{report.scenario}{f' with the planted bug {report.mutant}' if report.mutant else ''}"),
-        ("system", f"{counted(len(report.hosts), 'host')} ({' '.join(report.hosts)}), {counted(report.clients, 'client')}"),
+        ("system", f"{format_count(len(report.hosts), 'host')} ({' '.join(report.hosts)}), {format_count(report.clients, 'client')}"),
         ("run", f"{'operating-system processes' if report.real else 'simulated'}, {report.ended:.1f} s of {_clock(report)}"),
         ("seed", str(report.seed)),
         ("digest", report.digest or "none: a real run cannot be repeated exactly"),
@@ -82,16 +82,19 @@ def lost_text(report: DrillReport) -> str:
 def drill_lines(report: DrillReport) -> list[str]:
     """Return the report as terminal lines."""
     lines = [f"{report.drill} {report.verdict}: {report.scenario}{f' with {report.mutant}' if report.mutant else ''}, seed {report.seed}"]
-    lines += indented([*([f"Date: {report.date}"] if report.date else []), *([report.about] if report.about else [])])
+    lines += indent_lines([*([f"Date: {report.date}"] if report.date else []), *([report.about] if report.about else [])])
     lines += ["", f"Timeline ({_clock(report)}):"]
     injected = report.at("injected")
     rows = [(f"{moment.time:.3f} s", _since(moment.time, injected), KINDS[moment.kind], moment.text) for moment in report.timeline]
-    lines += indented(columns(rows))
-    failover = "" if report.to_failover is None else f", to failover {took(report.to_failover)}"
-    lines += ["", f"Time to detect {took(report.to_detect)}{failover}, to recover {took(report.to_recover)}."]
+    lines += indent_lines(columns(rows))
+    failover = "" if report.to_failover is None else f", to failover {format_drill_seconds(report.to_failover)}"
+    lines += [
+        "",
+        f"Time to detect {format_drill_seconds(report.to_detect)}{failover}, to recover {format_drill_seconds(report.to_recover)}.",
+    ]
     lines += ["Calls: " + ", ".join(f"{name} {count_text(report.counts, name)}" for name in COUNTS) + "."]
     lines += [f"Lost: {lost_text(report)}.", "", "Checks:"]
-    lines += indented(columns([(_MARKS[check.status.value], check.name, check.said) for check in report.checks]))
+    lines += indent_lines(columns([(_MARKS[check.status.value], check.name, check.said) for check in report.checks]))
     lines += [f"    {name}: {value}" for name, value in report.facts.items()]
     lines += ["", *report.evidence] if report.evidence else []
     return [*lines, "", f"Again:    {report.command}", *([f"Replay:   {report.replay}"] if report.replay else [])]
@@ -109,7 +112,17 @@ def table_rows(reports: Iterable[tuple[str, str, DrillReport | None, str]]) -> l
             rows.append((name, verdict, "-", "-", "-", "-", reason))
         else:
             lost = count_text(report.counts, "lost")
-            rows.append((name, verdict, took(report.to_detect), took(report.to_failover), took(report.to_recover), lost, reason))
+            rows.append(
+                (
+                    name,
+                    verdict,
+                    format_drill_seconds(report.to_detect),
+                    format_drill_seconds(report.to_failover),
+                    format_drill_seconds(report.to_recover),
+                    lost,
+                    reason,
+                )
+            )
     return rows
 
 
@@ -163,8 +176,11 @@ def drill_markdown(report: DrillReport) -> str:
     lines += ["## Timeline", "", f"Seconds of {_clock(report)}.", ""]
     rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _escape(one.text)) for one in report.timeline]
     lines += _table(("time", "since the failure", "", ""), rows)
-    failover = "" if report.to_failover is None else f" Time to failover: {took(report.to_failover)}."
-    lines += [f"Time to detect: {took(report.to_detect)}.{failover} Time to recover: {took(report.to_recover)}.", ""]
+    failover = "" if report.to_failover is None else f" Time to failover: {format_drill_seconds(report.to_failover)}."
+    lines += [
+        f"Time to detect: {format_drill_seconds(report.to_detect)}.{failover} Time to recover: {format_drill_seconds(report.to_recover)}.",
+        "",
+    ]
     lines += ["## Calls", "", *_table(COUNTS, [[count_text(report.counts, name) for name in COUNTS]])]
     lines += [f"What was lost: {_escape(lost_text(report))}.", ""]
     lines += ["## Checks", ""]

@@ -16,16 +16,16 @@ __all__ = [
     "NAMELESS",
     "call_text",
     "clean",
-    "counted",
     "detail_text",
     "duration",
     "event_text",
+    "format_action_time",
+    "format_count",
     "idle_text",
     "instant",
     "link_pairs",
     "message_name",
     "result_text",
-    "scheduled",
     "seconds",
     "short",
     "value_text",
@@ -47,7 +47,7 @@ def seconds(time: float) -> str:
     return f"{time:.3f} s"
 
 
-def scheduled(time: float) -> str:
+def format_action_time(time: float) -> str:
     """Format the time of an action with enough digits to copy it into a schedule: `0.250 s`, `0.3002 s`."""
     text = f"{time:.6f}"
     return f"{text[:-3]}{text[-3:].rstrip('0')} s"
@@ -64,7 +64,7 @@ def duration(time: float) -> str:
     return f"{text}0 s" if text.endswith(".") else f"{text} s"
 
 
-def counted(number: int, noun: str) -> str:
+def format_count(number: int, noun: str) -> str:
     """Format a number with its noun: `1 run`, `2,000 runs`."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 

@@ -17,14 +17,14 @@ from collections.abc import Sequence
 
 from ..properties.history import Event, Operation
 from ..properties.isolation import Anomaly
-from ..properties.linearizability.direct_orders import Expired, never
+from ..properties.linearizability.direct_orders import Expired, never_expired
 from ..properties.linearizability.linearizations import Part
 from ..properties.specification import State
 from ..properties.verdict import Status, Verdict
 from .cycles import anomaly_figure
-from .formatting import clean, counted
+from .formatting import clean, format_count
 from .history_data import bars
-from .page import asset, document, framed, safe
+from .page import asset, document, escape_html, wrap_in_iframe
 from .verdicts import verdict_lines
 
 __all__ = ["history_fragment", "history_html"]
@@ -42,7 +42,7 @@ def history_html(
     initial: State | None = None,
     anomalies: Sequence[Anomaly] = (),
     counts: Sequence[tuple[str, int]] = (),
-    expired: Expired = never,
+    expired: Expired = never_expired,
 ) -> str:
     """Return the complete HTML page.
 
@@ -70,7 +70,7 @@ def history_html(
 
 def history_fragment(page: str, height: int = 560) -> str:
     """Wrap the page in an iframe of `height` pixels for a notebook cell."""
-    return framed(page, height)
+    return wrap_in_iframe(page, height)
 
 
 # -- sidebar ----------------------------------------------------------------------------------------
@@ -82,14 +82,14 @@ def _summary_html(heading: str, operations: Sequence[Operation], verdict: Verdic
     if verdict is not None:
         first, *lines = verdict_lines(verdict)
         badge = f'<p><span class="badge {verdict.status.value}">{verdict.status.value}</span></p>'
-        reason = f'<p class="reason {verdict.status.value}">{safe(first)}</p>'
+        reason = f'<p class="reason {verdict.status.value}">{escape_html(first)}</p>'
         if lines and not apart:
-            rows = "".join(f"<li>{safe(line.strip())}</li>" for line in lines)
+            rows = "".join(f"<li>{escape_html(line.strip())}</li>" for line in lines)
             told = "" if any(part.orders for part in parts) else " open"  # the script explains orders itself
             reason += f'<details class="evidence"{told}><summary>evidence in words</summary><ol>{rows}</ol></details>'
     ends = {outcome: sum(operation.outcome.value == outcome for operation in operations) for outcome in ("ok", "fail", "info")}
     told = ", ".join(f"{number:,} {outcome}" for outcome, number in ends.items() if number)
-    facts = [f"{counted(len(operations), 'operation')} ({told})" if operations else "no operations"]
+    facts = [f"{format_count(len(operations), 'operation')} ({told})" if operations else "no operations"]
     if len(parts) > 1:
         wrong = sum(part.status is Status.INVALID for part in parts)
         open_ = sum(part.status is Status.UNKNOWN for part in parts)
@@ -98,7 +98,10 @@ def _summary_html(heading: str, operations: Sequence[Operation], verdict: Verdic
             + (f", {wrong:,} of them invalid" if wrong else "")
             + (f", {open_:,} not decided" if open_ else "")
         )
-    return f'<header class="story"><h1>{safe(heading)}</h1>{badge}{reason}<p class="facts">{safe("; ".join(facts))}.</p></header>'
+    return (
+        f'<header class="story"><h1>{escape_html(heading)}</h1>{badge}{reason}'
+        f'<p class="facts">{escape_html("; ".join(facts))}.</p></header>'
+    )
 
 
 def _anomalies(anomalies: Sequence[Anomaly], counts: Sequence[tuple[str, int]], operations: dict[int, Operation]) -> str:
@@ -108,11 +111,11 @@ def _anomalies(anomalies: Sequence[Anomaly], counts: Sequence[tuple[str, int]], 
     found = ", ".join(f"{kind} ({number:,})" if number > 1 else kind for kind, number in counts)
     rows = []
     for place, anomaly in enumerate(anomalies):
-        lines = "".join(f"<li>{safe(clean(line, 600))}</li>" for line in anomaly.lines)
-        head = f'<summary data-anomaly="{place}"><b>{safe(anomaly.kind)}</b></summary>'
+        lines = "".join(f"<li>{escape_html(clean(line, 600))}</li>" for line in anomaly.lines)
+        head = f'<summary data-anomaly="{place}"><b>{escape_html(anomaly.kind)}</b></summary>'
         body = f'{anomaly_figure(anomaly, operations)}<ol class="evidence">{lines}</ol>'
         rows.append(f'<details class="anomaly"{" open" if not place else ""}>{head}{body}</details>')
-    return f'<section class="anomalies"><h2>Anomalies <small>{safe(found)}</small></h2>{"".join(rows)}</section>'
+    return f'<section class="anomalies"><h2>Anomalies <small>{escape_html(found)}</small></h2>{"".join(rows)}</section>'
 
 
 _PANEL = (

@@ -11,10 +11,10 @@ from itertools import chain
 
 import msgspec
 
-from ..properties._support.time_format import timed
+from ..properties._support.time_format import has_timestamps
 from ..properties.history import Event, Invoke, Operation, Outcome, render
 from ..properties.isolation import Anomaly, deeds
-from ..properties.linearizability.direct_orders import Expired, never
+from ..properties.linearizability.direct_orders import Expired, never_expired
 from ..properties.linearizability.linearizations import Order, Part
 from ..properties.specification import State
 from ..properties.verdict import Status
@@ -22,7 +22,7 @@ from .formatting import call_text, clean, result_text
 from .incidents import bands_of
 from .lanes import MANY, lanes_of
 
-__all__ = ["Bars", "Drawn", "bars"]
+__all__ = ["Bars", "EncodedOrder", "bars"]
 
 LONGEST, LONGEST_STATE = 160, 40
 LOOK = 64
@@ -33,7 +33,7 @@ CODES = {Outcome.OK: 0, Outcome.FAIL: 1, Outcome.INFO: 2}
 COLUMNS = 10
 
 
-class Drawn(msgspec.Struct):
+class EncodedOrder(msgspec.Struct):
     """One order of a part.
 
     Attributes:
@@ -68,7 +68,7 @@ class Bars(msgspec.Struct):
     """The name, status and note of each part."""
     initial: int
     """The text index of the initial state, or -1."""
-    orders: list[list[Drawn]]
+    orders: list[list[EncodedOrder]]
     """The orders of each part."""
     bands: list[tuple[int, int, str]]
     """The start, end and label of each incident.  Times are microseconds, and an end of -1 means the end of the history."""
@@ -89,7 +89,7 @@ def bars(
     initial: State | None = None,
     anomalies: Sequence[Anomaly] = (),
     evidence: Sequence[int] = (),
-    expired: Expired = never,
+    expired: Expired = never_expired,
 ) -> Bars:
     """Encode the operations, and the incidents in `events`.  States are omitted once `expired` returns True."""
     operations = sorted(operations, key=lambda one: one.invoked)
@@ -107,7 +107,7 @@ def bars(
     told = {one.process for one in operations if one.id in mentioned}
     told = told if len(told) <= MANY else set()
     return Bars(
-        timed=max(moments, default=0.0) > begin and (timed(operations) or not operations),
+        timed=max(moments, default=0.0) > begin and (has_timestamps(operations) or not operations),
         processes=[clean(process, 40) for process in processes],
         lanes=[[processes[process] for process in lane] for lane in lanes_of(operations, told)],
         columns=_columns(operations, processes, part_of, texts, begin),
@@ -194,7 +194,7 @@ def _state(state: State) -> str:
     return clean(text, LONGEST_STATE) if len(text) <= LONGEST_STATE else f"{clean(text[: LONGEST_STATE - 22])} ... {clean(text[-17:])}"
 
 
-def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: Expired, status: Status) -> Drawn:
+def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: Expired, status: Status) -> EncodedOrder:
     places = [number[operation.id] for operation in order.operations]
     # Completed operations matter more than pending ones.
     reasons = [*order.reasons[:1], *sorted(order.reasons[1:], key=lambda reason: reason[0].pending)]
@@ -212,7 +212,7 @@ def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: 
         if position % LOOK == 0 and expired():
             states += [texts.number("(there was no time to tell)"), *([-1] * len(order.operations))]
             break
-    return Drawn(
+    return EncodedOrder(
         operations=[after - before for before, after in zip([0, *places], places, strict=False)],
         states=states[: len(places)],
         stuck=-1 if order.stuck is None else number[order.stuck.id],

@@ -15,13 +15,13 @@ from ..properties.history import Value
 from ..sim.trace import TraceEvent
 from .formatting import link_pairs, value_text
 
-__all__ = ["TERMS", "Cut", "HostState", "Span", "cuts", "spans", "states_at"]
+__all__ = ["TERMS", "Cut", "LaneSpan", "TracedHostState", "cuts", "spans", "states_at"]
 
 TERMS = ("term", "view", "epoch", "ballot")
 """The names under which protocols report a leadership term."""
 
 
-class HostState(msgspec.Struct):
+class TracedHostState(msgspec.Struct):
     """The state of one host at one time.  `status` is up, down, paused, crashed, exited or absent (not yet started).
 
     `observed` merges the observations of the current incarnation.  `cut_to` and `cut_from` count the active cuts on the links to and from
@@ -70,12 +70,12 @@ class _Fold:
     """The states of all hosts after the events applied so far."""
 
     def __init__(self, hosts: Iterable[str]) -> None:
-        self.states = {host: HostState(host) for host in hosts}
+        self.states = {host: TracedHostState(host) for host in hosts}
 
-    def state(self, host: str) -> HostState:
-        return self.states.setdefault(host, HostState(host))
+    def state(self, host: str) -> TracedHostState:
+        return self.states.setdefault(host, TracedHostState(host))
 
-    def apply(self, event: TraceEvent) -> list[HostState]:
+    def apply(self, event: TraceEvent) -> list[TracedHostState]:
         """Apply the next event, and return the states that it may have changed."""
         if event.kind in ("cut", "heal"):
             return self._links(event)
@@ -96,8 +96,8 @@ class _Fold:
             return []
         return [state]
 
-    def _links(self, event: TraceEvent) -> list[HostState]:
-        touched: dict[str, HostState] = {}
+    def _links(self, event: TraceEvent) -> list[TracedHostState]:
+        touched: dict[str, TracedHostState] = {}
         for sender, to in link_pairs(event.detail):
             source, target = self.state(sender), self.state(to)
             for links, peer in ((source.cut_to, to), (target.cut_from, sender)):
@@ -107,13 +107,13 @@ class _Fold:
             touched[sender], touched[to] = source, target
         return list(touched.values())
 
-    def _heal_all(self) -> list[HostState]:
+    def _heal_all(self) -> list[TracedHostState]:
         for state in self.states.values():
             state.cut_to, state.cut_from = {}, {}
         return list(self.states.values())
 
 
-def states_at(events: Iterable[TraceEvent], hosts: Iterable[str], at: float) -> dict[str, HostState]:
+def states_at(events: Iterable[TraceEvent], hosts: Iterable[str], at: float) -> dict[str, TracedHostState]:
     """Return the state of every host after all events up to and including virtual time `at`.  Cost: one pass."""
     fold = _Fold(hosts)
     for event in events:
@@ -123,7 +123,7 @@ def states_at(events: Iterable[TraceEvent], hosts: Iterable[str], at: float) -> 
     return fold.states
 
 
-class Span(msgspec.Struct, frozen=True):
+class LaneSpan(msgspec.Struct, frozen=True):
     """A section of one lane, from event position `top` to `bottom`.  `bottom` is the number of events if it lasts to the end.
 
     `kind` is `role` (running, with the observed `role` and `term`), `down` or `paused`, and `label` is its caption.  A term includes its
@@ -139,13 +139,13 @@ class Span(msgspec.Struct, frozen=True):
     term: str = ""
 
 
-def spans(events: Sequence[TraceEvent], hosts: Iterable[str]) -> list[Span]:
+def spans(events: Sequence[TraceEvent], hosts: Iterable[str]) -> list[LaneSpan]:
     """Return the spans of all lanes, in the order in which they end.  Cost: one pass."""
     fold = _Fold(hosts)
-    found: list[Span] = []
-    current: dict[tuple[str, str], Span] = {}
+    found: list[LaneSpan] = []
+    current: dict[tuple[str, str], LaneSpan] = {}
 
-    def change(track: str, span: Span | None, host: str, place: int) -> None:
+    def change(track: str, span: LaneSpan | None, host: str, place: int) -> None:
         old = current.get((host, track))
         if old is not None and span is not None and msgspec.structs.replace(span, top=old.top, bottom=old.bottom) == old:
             return
@@ -165,16 +165,16 @@ def spans(events: Sequence[TraceEvent], hosts: Iterable[str]) -> list[Span]:
     return found
 
 
-def _tracks(state: HostState, top: int) -> list[tuple[str, Span | None]]:
+def _tracks(state: TracedHostState, top: int) -> list[tuple[str, LaneSpan | None]]:
     """Return the spans that this state starts on a lane's two tracks: its role, and whether it is down or paused."""
     host = state.host
     alive = state.status in ("up", "paused")
-    role = Span(host, "role", top, top, role=state.role, term=state.term) if alive else None
+    role = LaneSpan(host, "role", top, top, role=state.role, term=state.term) if alive else None
     halt = None
     if state.status == "paused":
-        halt = Span(host, "paused", top, top, "paused")
+        halt = LaneSpan(host, "paused", top, top, "paused")
     elif state.status in ("down", "crashed", "exited"):
-        halt = Span(host, "down", top, top, state.status)
+        halt = LaneSpan(host, "down", top, top, state.status)
     return [("role", role), ("halt", halt)]
 
 

@@ -22,7 +22,7 @@ import msgspec
 
 from ..sim.trace import TraceEvent
 
-__all__ = ["Lane", "Layout", "arrange"]
+__all__ = ["DiagramLayout", "Lane", "arrange"]
 
 TOP = 26.0
 ROW = 4.0
@@ -43,7 +43,7 @@ class Lane(msgspec.Struct, frozen=True):
     client: bool
 
 
-class Layout(msgspec.Struct, frozen=True):
+class DiagramLayout(msgspec.Struct, frozen=True):
     """The positions in a diagram.  `y` has one entry per event, and `height` is the total height."""
 
     lanes: tuple[Lane, ...]
@@ -51,13 +51,13 @@ class Layout(msgspec.Struct, frozen=True):
     height: float
 
 
-def arrange(events: Sequence[TraceEvent], hosts: Sequence[str], ended: float) -> Layout:
+def arrange(events: Sequence[TraceEvent], hosts: Sequence[str], ended: float) -> DiagramLayout:
     """Place the events of a trace up to `ended` (virtual seconds).  `hosts` gives the order of the lanes.
 
     A host whose only event is its start gets no lane.
     """
     y, end = _place(events, ended)
-    return Layout(tuple(_lanes(events, hosts)), tuple(y), height=round(end + 30, 1))
+    return DiagramLayout(tuple(_lanes(events, hosts)), tuple(y), height=round(end + 30, 1))
 
 
 def _lanes(events: Sequence[TraceEvent], hosts: Sequence[str]) -> Iterator[Lane]:

@@ -19,7 +19,7 @@ from .formatting import clean, short
 if TYPE_CHECKING:
     from jinja2 import Environment
 
-__all__ = ["asset", "document", "framed", "render_template", "safe"]
+__all__ = ["asset", "document", "escape_html", "render_template", "wrap_in_iframe"]
 
 _LESS = "\\u003c"
 
@@ -51,7 +51,7 @@ def _environment() -> Environment:
     return environment
 
 
-def safe(text: str) -> str:
+def escape_html(text: str) -> str:
     """Escape a string for use in an HTML element or attribute."""
     return escape(text, quote=True)
 
@@ -63,7 +63,7 @@ def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: S
         (
             '<!doctype html><html lang="en"><head><meta charset="utf-8">',
             '<meta name="viewport" content="width=device-width, initial-scale=1">',
-            f"<title>{safe(title)}</title><style>{asset('page.css')}{asset(style)}</style></head><body>",
+            f"<title>{escape_html(title)}</title><style>{asset('page.css')}{asset(style)}</style></head><body>",
             body,
             f'<script type="application/json" class="data">{table}</script>',
             f"<script>{''.join(map(asset, scripts))}</script></body></html>\n",
@@ -71,7 +71,7 @@ def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: S
     )
 
 
-def framed(page: str, height: int) -> str:
+def wrap_in_iframe(page: str, height: int) -> str:
     """Wrap a page in a sandboxed iframe of `height` pixels, so that one notebook can show many pages."""
     page = page.replace("&", "&amp;").replace('"', "&quot;")
     style = f"width:100%;height:{height}px;border:1px solid #8886;border-radius:6px"

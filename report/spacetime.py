@@ -18,21 +18,21 @@ from re import sub
 
 import msgspec
 
-from ..properties._support.time_format import tells
+from ..properties._support.time_format import mentions_time
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record, Strike
 from ..sim.schedule import Call
 from ..sim.trace import TraceEvent
-from .formatting import clean, event_text, scheduled, seconds
-from .layout import Layout, arrange
+from .formatting import clean, event_text, format_action_time, seconds
+from .layout import DiagramLayout, arrange
 from .messages import arrows, message_types
-from .page import asset, document, framed, safe
+from .page import asset, document, escape_html, wrap_in_iframe
 from .spacetime_data import Item, evidence_items, table
 from .text import (
-    CALMED,
+    RECOVERY_LABEL,
     action_text,
     cut_short,
-    deeds,
+    describe_action_effects,
     noise_text,
     operation_lines,
     override_text,
@@ -78,7 +78,7 @@ def spacetime_fragment(record: Record, *, title: str | None = None, until: float
     Raises:
         MissingTraceError: The record has no trace.
     """
-    return framed(spacetime_html(record, title=title, until=until), height)
+    return wrap_in_iframe(spacetime_html(record, title=title, until=until), height)
 
 
 def _title(record: Record) -> str:
@@ -100,8 +100,8 @@ def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive:
         others += _names("Undecided, as the run stopped here", verdicts, Status.UNKNOWN)
     badge = f'<span class="badge {worst.value}">{worst.value}</span>'
     return (
-        f'<header class="story"><h1>{safe(heading)}</h1><p>{badge}</p>{failures}'
-        f'<h2>Schedule</h2>{_schedule_html(record)}{others}<p class="facts">{safe(clean(_facts(record)))}</p></header>'
+        f'<header class="story"><h1>{escape_html(heading)}</h1><p>{badge}</p>{failures}'
+        f'<h2>Schedule</h2>{_schedule_html(record)}{others}<p class="facts">{escape_html(clean(_facts(record)))}</p></header>'
     )
 
 
@@ -118,7 +118,7 @@ def _facts(record: Record) -> str:
 
 def _names(heading: str, verdicts: Sequence[Verdict], status: Status) -> str:
     names = [verdict.name for verdict in verdicts if verdict.status is status]
-    return f'<p class="facts">{heading}: {safe(clean(", ".join(names), 600))}.</p>' if names else ""
+    return f'<p class="facts">{heading}: {escape_html(clean(", ".join(names), 600))}.</p>' if names else ""
 
 
 def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: Item | None) -> str:
@@ -131,14 +131,14 @@ def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: 
     left = [item for item in items if item not in matched.values()]
     rows += [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
     evidence = f'<ol class="evidence">{"".join(rows)}</ol>' if rows else ""
-    return f'<p class="reason {verdict.status.value}">{safe(first)}</p>{evidence}'
+    return f'<p class="reason {verdict.status.value}">{escape_html(first)}</p>{evidence}'
 
 
 def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisive: Item | None) -> str:
     if item is None:
-        return f"<li>{safe(line)}</li>"
+        return f"<li>{escape_html(line)}</li>"
     last = " last" if item is decisive else ""
-    return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{safe(line)}</li>'
+    return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
 
 
 def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
@@ -160,7 +160,7 @@ def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
 def _describes(line: str, item: Item, exactly: bool) -> bool:
     if item.operation is not None:
         called = f"{item.operation.process} {item.operation.function}("
-        return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and tells(line, item.operation.invoked_at))
+        return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and mentions_time(line, item.operation.invoked_at))
     event = item.event
     moment = f"event {event.index})" in line or seconds(event.time) in line
     return (moment or not exactly) and (event.host or "") in line.replace(":", " ").split()
@@ -177,7 +177,7 @@ def _schedule_html(record: Record) -> str:
     strikes: dict[int, Strike] = {strike.action: strike for strike in record.strikes}
     invocations = {(event.time, event.host): event.index for event in record.trace or () if event.kind == "invoke"}
     rows = []
-    others = deeds(record)
+    others = describe_action_effects(record)
     short = cut_short(record.schedule, record.strikes, record.calmed)
     for place, action in enumerate(record.schedule.actions):
         what, more = action_text(action, at_length=True, cut_short=place in short)
@@ -188,13 +188,13 @@ def _schedule_html(record: Record) -> str:
             target = invocations.get((action.at, action.client))
         style = "became struck" if strike is not None and strike.struck else "became"
         words = " — ".join(filter(None, (more, became)))
-        detail = f'<br><span class="{style}">{safe(words)}</span>' if words else ""
+        detail = f'<br><span class="{style}">{escape_html(words)}</span>' if words else ""
         link = f' data-event="{target}"' if target is not None else ""
-        rows.append(f"<tr{link}><td>{scheduled(action.at)}</td><td>{safe(what)}{detail}</td></tr>")
+        rows.append(f"<tr{link}><td>{format_action_time(action.at)}</td><td>{escape_html(what)}{detail}</td></tr>")
     if record.calmed is not None:
         calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
-        rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{CALMED}</td></tr>")
-    rows += [f"<tr><td></td><td>{safe(override_text(override))}</td></tr>" for override in record.schedule.overrides]
+        rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{RECOVERY_LABEL}</td></tr>")
+    rows += [f"<tr><td></td><td>{escape_html(override_text(override))}</td></tr>" for override in record.schedule.overrides]
     return f'<table class="plan">{"".join(rows)}</table>'
 
 
@@ -205,7 +205,7 @@ _PANEL = (
 )
 
 
-def _filters(types: Sequence[tuple[str, int]], layout: Layout, events: Sequence[TraceEvent]) -> str:
+def _filters(types: Sequence[tuple[str, int]], layout: DiagramLayout, events: Sequence[TraceEvent]) -> str:
     """Return the checkboxes that filter hosts, message types and event kinds."""
     present = {event.kind for event in events}
     extra = [("routine", "routine messages"), ("disk", "disk"), ("killpoint", "kill points"), ("log", "log lines")]
@@ -223,7 +223,7 @@ def _filters(types: Sequence[tuple[str, int]], layout: Layout, events: Sequence[
 
 def _box(data: str, words: str, colour: str = "") -> str:
     swatch = f'<i class="{colour}"></i>' if colour else ""
-    return f'<label><input type="checkbox" checked {data}>{swatch}{safe(words)}</label>'
+    return f'<label><input type="checkbox" checked {data}>{swatch}{escape_html(words)}</label>'
 
 
 # -- main area --------------------------------------------------------------------------------------
@@ -240,7 +240,7 @@ _BUTTONS = (
 )
 
 
-def _main_html(record: Record, layout: Layout, items: Sequence[Item], decisive: Item | None) -> str:
+def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None) -> str:
     """Return the toolbar and the containers that the script draws into."""
     bar = "".join(
         f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>'
@@ -253,7 +253,7 @@ def _main_html(record: Record, layout: Layout, items: Sequence[Item], decisive: 
     heads = ""
     for lane in layout.lanes:
         style = ("client" if lane.client else "server") + " blamed" * (lane.name in blamed)
-        heads += f'<span class="{style}"><b>{safe(clean(lane.name, 20))}</b><small></small></span>'
+        heads += f'<span class="{style}"><b>{escape_html(clean(lane.name, 20))}</b><small></small></span>'
     search = '<input type="search" placeholder="search (/)" aria-label="search"><output></output>'
     legend = '<button data-key="?" title="marks and keys (?)">?</button>'
     picture, card = asset("diagram.svg"), _card(record, items, decisive)

@@ -28,12 +28,12 @@ from ..properties.verdict import Evidence
 from ..sim.record import Record, Strike
 from ..sim.trace import TraceEvent
 from .formatting import call_text, clean, result_text, value_text
-from .hosts import Span, cuts, spans
-from .layout import Layout
+from .hosts import LaneSpan, cuts, spans
+from .layout import DiagramLayout
 from .messages import Arrow, message_types
 from .text import action_text, strike_text
 
-__all__ = ["Item", "Table", "evidence_items", "table"]
+__all__ = ["Item", "SpacetimeTable", "evidence_items", "table"]
 
 _NUMBER = re.compile(r"(?<![0-9A-Za-z])(?:0|[1-9][0-9]{0,14})(?![0-9A-Za-z])")
 """The numbers to extract from a text.  JavaScript integers are exact up to 15 digits, and leading zeros must be kept as text."""
@@ -42,7 +42,7 @@ _COUNTED = -1
 _LONGEST = 200
 
 
-class Table(msgspec.Struct):
+class SpacetimeTable(msgspec.Struct):
     """The JSON data for the script.  A position indexes the events, a lane indexes `lanes`, and -1 means none."""
 
     lanes: list[tuple[str, bool]]
@@ -122,7 +122,7 @@ def _evidence_positions(evidence: Evidence, events: Sequence[TraceEvent], positi
             yield place
 
 
-def table(record: Record, events: Sequence[TraceEvent], layout: Layout, flights: Sequence[Arrow]) -> Table:
+def table(record: Record, events: Sequence[TraceEvent], layout: DiagramLayout, flights: Sequence[Arrow]) -> SpacetimeTable:
     """Encode `events`, which must be sorted by index.  `layout` and `flights` must be computed from the same events."""
     lanes = {lane.name: place for place, lane in enumerate(layout.lanes)}
     types = [name for name, _ in message_types(flights)]
@@ -135,7 +135,7 @@ def table(record: Record, events: Sequence[TraceEvent], layout: Layout, flights:
     items, decisive = evidence_items(record, events)
     numbers = {operation.id: number for number, operation in enumerate(record.history.operations)}
     terms: dict[str, int] = {}
-    return Table(
+    return SpacetimeTable(
         lanes=[(lane.name, lane.client) for lane in layout.lanes],
         types=types,
         kinds=list(rows.kinds),
@@ -271,7 +271,7 @@ _HIGHLIGHTED_ROLES = {
 }
 
 
-def _span(span: Span, lanes: Mapping[str, int], terms: dict[str, int]) -> tuple[int, str, int, int, str, int, str]:
+def _span(span: LaneSpan, lanes: Mapping[str, int], terms: dict[str, int]) -> tuple[int, str, int, int, str, int, str]:
     """Encode a span.  Its style is `l` (leader), `c` (candidate), `f` (other role), `n` (no role), or the span's kind.
 
     Terms can be any text, so they are numbered in order of appearance.

@@ -20,7 +20,7 @@ from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record
 from ..sim.schedule import Inject
-from .formatting import clean, counted
+from .formatting import clean, format_count
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
 
@@ -208,7 +208,7 @@ class Tally(msgspec.Struct):
             if not sum(self.struck[kind].values()):
                 idle = self.idle.get(kind, {})
                 tried = sum(idle.values()) - idle.get("run-ended", 0)
-                attempts = counted(tried, "attempt")
+                attempts = format_count(tried, "attempt")
                 if tried or not cut_short:
                     found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
         for function in sorted(self.operations):
@@ -224,10 +224,10 @@ class Tally(msgspec.Struct):
             found += [f"The nemesis {clean(name, 40)} drew no schedule." for name, number in self.nemeses.items() if not number]
         for host, number in self.absent.items():
             if number:
-                runs = f"{number:,} of {counted(self.schedules, 'run')}"
+                runs = f"{number:,} of {format_count(self.schedules, 'run')}"
                 found.append(f"{host} was not running at the end of {runs}: its program had returned.")
         for place, number in sorted(self.escapes.items()):
-            found.append(f"Hosts reached the real world in {number:,} of {counted(self.schedules, 'run')}: {place}.")
+            found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
         found += [self.dead] if self.dead is not None and not cut_short else []
         return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
 

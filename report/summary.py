@@ -11,7 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from ..properties.verdict import Status
-from .formatting import clean, counted
+from .formatting import clean, format_count
 from .stats import NO_PHASE, Tally
 
 __all__ = ["short_summary", "summary_table"]
@@ -37,8 +37,8 @@ def short_summary(tally: Tally) -> RenderableType:
     injected = sum(sum(phases.values()) for phases in tally.struck.values())
     called = sum(sum(outcomes.values()) for outcomes in tally.operations.values())
     succeeded = sum(outcomes.get("ok", 0) for outcomes in tally.operations.values())
-    operations = f", {succeeded:,} of {counted(called, 'operation')} ok" if called else ""
-    activity = Text(f"{counted(injected, 'fault')} injected{operations} (--verbose shows the tables)")
+    operations = f", {succeeded:,} of {format_count(called, 'operation')} ok" if called else ""
+    activity = Text(f"{format_count(injected, 'fault')} injected{operations} (--verbose shows the tables)")
     return Group(_headline(tally), activity, *_verdict(tally, failures=False))
 
 
@@ -79,9 +79,9 @@ def _headline(tally: Tally) -> Text:
         wall = f" in {tally.wall_seconds:,.1f} s ({tally.virtual_seconds / tally.wall_seconds:,.0f} times real time)"
     return Text.assemble(
         (clean(tally.scenario, 60), "bold"),
-        f"  {counted(tally.schedules, 'schedule')}, {tally.virtual_seconds:,.0f} virtual seconds",
+        f"  {format_count(tally.schedules, 'schedule')}, {tally.virtual_seconds:,.0f} virtual seconds",
         wall,
-        f", {counted(tally.messages, 'message')} ({tally.dropped:,} dropped)",
+        f", {format_count(tally.messages, 'message')} ({tally.dropped:,} dropped)",
     )
 
 

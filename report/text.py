@@ -17,16 +17,16 @@ from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
 from ..sim.trace import TraceEvent
-from .formatting import clean, counted, detail_text, duration, event_text, idle_text, instant, scheduled, seconds, value_text
-from .hosts import HostState, states_at
-from .verdicts import columns, indented, operation_lines, verdict_lines
+from .formatting import clean, detail_text, duration, event_text, format_action_time, format_count, idle_text, instant, seconds, value_text
+from .hosts import TracedHostState, states_at
+from .verdicts import columns, indent_lines, operation_lines, verdict_lines
 
 __all__ = [
-    "CALMED",
+    "RECOVERY_LABEL",
     "action_text",
     "conditions_text",
     "cut_short",
-    "deeds",
+    "describe_action_effects",
     "failing_lines",
     "failure_lines",
     "noise_text",
@@ -43,7 +43,7 @@ __all__ = [
     "verdict_lines",
 ]
 
-CALMED = "all faults end"
+RECOVERY_LABEL = "all faults end"
 """The line of a schedule that marks the start of the recovery phase."""
 
 _ASKED = 3
@@ -98,7 +98,7 @@ def settings_text(record: Record) -> str:
 
 def run_lines(record: Record) -> list[str]:
     """Return the schedule of a run, with the effect of each action."""
-    return schedule_lines(record.schedule, record.strikes, others=deeds(record), calmed=record.calmed)
+    return schedule_lines(record.schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
 
 
 def schedule_lines(
@@ -106,7 +106,8 @@ def schedule_lines(
 ) -> list[str]:
     """Return one line per action and override, in time order, with the effect of each action.
 
-    `others` maps the position of an action to an effect that is not in `strikes` (see `deeds`).  `calmed` is the time at which all faults
+    `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
+    which all faults
     were ended (see `Record`).
     """
     results = {place: [what] for place, what in others.items()}
@@ -118,13 +119,13 @@ def schedule_lines(
     short = cut_short(schedule, strikes, calmed)
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in short)
-        rows.append((action.at, (scheduled(action.at), *what, "; ".join(results.get(place, ())))))
-    rows += [(calmed, (seconds(calmed), CALMED, "", ""))] if calmed is not None else []
+        rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
+    rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
     messages = [override for override in schedule.overrides if isinstance(override, MessageNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in messages]
     rows.sort(key=lambda row: row[0])
     rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
-    return indented(columns([row for _, row in rows]))
+    return indent_lines(columns([row for _, row in rows]))
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:
@@ -179,7 +180,7 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
     return clean(", ".join([*parts, *([detail_text(strike.detail)] if strike.detail else [])]), 400 if at_length else 100)
 
 
-def deeds(record: Record) -> dict[int, str]:
+def describe_action_effects(record: Record) -> dict[int, str]:
     """Return the effects that are not in `record.strikes`, by action position: `asked n1 n2`, `did not begin: c1 was busy`."""
     texts = {place: clean(f"asked {_abbreviate_hosts(hosts)}", 100) for place, hosts in record.asked.items()}
     for place, why in record.missed.items():
@@ -214,9 +215,9 @@ def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
         elif isinstance(override, TaskNoise):
             orders[override.host] = orders.get(override.host, 0) + 1
     for host, times in slow.items():
-        yield f"{host}'s disk takes up to {duration(max(times))} for {counted(len(times), 'operation')}"
+        yield f"{host}'s disk takes up to {duration(max(times))} for {format_count(len(times), 'operation')}"
     for host, number in orders.items():
-        yield f"{host} runs its tasks in another order, {counted(number, 'time')}"
+        yield f"{host} runs its tasks in another order, {format_count(number, 'time')}"
 
 
 def noise_text(noise: Noise) -> str:
@@ -260,7 +261,7 @@ def timeline_lines(
     return columns(rows)
 
 
-def state_lines(states: Mapping[str, HostState]) -> list[str]:
+def state_lines(states: Mapping[str, TracedHostState]) -> list[str]:
     """Return one line per host: `n1   up  role=leader  term=3`."""
     return columns([(host, state.describe()) for host, state in states.items()], gap=3)
 

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from ..properties._support.time_format import spans
+from ..properties._support.time_format import format_intervals
 from ..properties.history import History, Operation, Outcome, render
-from ..properties.verdict import SAID, Verdict
+from ..properties.verdict import STATUS_PHRASES, Verdict
 from .formatting import clean, result_text
 
-__all__ = ["columns", "indented", "operation_lines", "verdict_lines"]
+__all__ = ["columns", "indent_lines", "operation_lines", "verdict_lines"]
 
 
 def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]:
@@ -21,14 +21,14 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     Operations that the evidence refers to but does not print are looked up in `history` and shown first.
     """
     reason = verdict.reason.rstrip(".")
-    lines = [f"{clean(verdict.name, 200)} {SAID[verdict.status]}{': ' if reason else ''}{clean(reason, 2000)}."]
+    lines = [f"{clean(verdict.name, 200)} {STATUS_PHRASES[verdict.status]}{': ' if reason else ''}{clean(reason, 2000)}."]
     if verdict.evidence is None:
         return lines
     details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
     unlisted = [one for one in named if not any(line.startswith((_format_call(one), f"T{one.id} (")) for line in details)]
-    return [*lines, *indented(operation_lines(unlisted, history.operations if history is not None else ())), *indented(details)]
+    return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
 
 
 def operation_lines(operations: Sequence[Operation], history: Sequence[Operation] = ()) -> list[str]:
@@ -39,7 +39,7 @@ def operation_lines(operations: Sequence[Operation], history: Sequence[Operation
     finding = {done.function for done in (*operations, *history) if done.outcome is Outcome.OK and done.result is not None}
     rows = [
         (_format_call(operation), span, clean(_format_outcome(operation, finds=operation.function in finding), 100))
-        for operation, span in zip(operations, spans(operations), strict=True)
+        for operation, span in zip(operations, format_intervals(operations), strict=True)
     ]
     return columns(rows, gap=3)
 
@@ -59,7 +59,7 @@ def _format_outcome(operation: Operation, *, finds: bool) -> str:
     return f"{word} ({operation.error})" if operation.error else word
 
 
-def indented(lines: Iterable[str]) -> list[str]:
+def indent_lines(lines: Iterable[str]) -> list[str]:
     """Indent each line by four spaces."""
     return [f"    {line}" for line in lines]
 

@@ -12,14 +12,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from .schedule import Action, Call
 from .trace import TraceEvent
 
-__all__ = ["Sendings", "asked"]
+__all__ = ["ClientSendTrace", "find_call_targets"]
 
 _SEGMENT = re.compile(r"(syn-ack|syn|ack|data|fin|rst|unreachable) \d+ > \d+(, encrypted)?")
 """Matches the trace text of a TCP segment."""
 
 
-class Sendings(list[TraceEvent]):
-    """A trace that keeps only the events that `asked` needs, so that a long run takes little memory."""
+class ClientSendTrace(list[TraceEvent]):
+    """A trace that keeps only the events that `find_call_targets` needs, so that a long run takes little memory."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -33,7 +33,7 @@ class Sendings(list[TraceEvent]):
             super().append(event)
 
 
-def asked(
+def find_call_targets(
     actions: Sequence[Action], missed: Mapping[int, str], trace: Iterable[TraceEvent], system: Collection[str]
 ) -> dict[int, tuple[str, ...]]:
     """Map the position of each call to the `system` hosts that it contacted, in order of first contact.

@@ -30,13 +30,13 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
-from .schedule_validation import strangers
+from .schedule_validation import find_unknown_names
 
 if TYPE_CHECKING:
     from .scenario import Scenario
@@ -50,7 +50,7 @@ __all__ = [
     "decode",
     "encode",
     "header",
-    "line_of",
+    "locate_field",
     "read",
     "versions",
     "write",
@@ -141,7 +141,7 @@ def _plain(item: Action | Override) -> object:
 
 def write(path: Path, schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> None:
     """Write a schedule file atomically, creating its folder if necessary."""
-    write_whole(path, [encode(schedule, failure=failure, code=code, notes=notes).encode()])
+    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes).encode()])
 
 
 # -- reading ----------------------------------------------------------------------------------------
@@ -186,7 +186,7 @@ def _read_bytes(path: Path) -> bytes:
         raise ScheduleError(f"{path} cannot be read: {error.strerror}") from error
 
 
-def line_of(path: Path, field: str) -> str:
+def locate_field(path: Path, field: str) -> str:
     """Return a suffix such as `, line 3` that locates a top-level field of a schedule file, or "" if it is not found."""
     text = path.read_text(encoding="utf-8", errors="replace")
     position = _positions(text).get((field, -1))
@@ -294,7 +294,7 @@ class _Decoder:
             if not 0 <= amount < 1e6:
                 raise self.fail(f"noise {name} must be a small number, not {amount}", "noise")
         if self._scenario is not None:
-            for key, place, said in strangers(schedule, self._scenario):
+            for key, place, said in find_unknown_names(schedule, self._scenario):
                 raise self.fail(said, key, place)
         failure = Failure("", "", "", "")
         failure = self._field(document, "failure", Failure, failure)

@@ -15,7 +15,7 @@ from hashlib import blake2b
 
 import msgspec
 
-__all__ = ["BLOCK", "Digest", "canonical"]
+__all__ = ["BLOCK", "Digest", "encode_detail"]
 
 BLOCK = 256
 """Entries per block."""
@@ -51,6 +51,6 @@ class Digest:
         return digest.hexdigest()
 
 
-def canonical(value: object) -> bytes:
+def encode_detail(value: object) -> bytes:
     """Encode the detail of an incident as canonical bytes."""
     return _encoder.encode(value)

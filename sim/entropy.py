@@ -13,9 +13,9 @@ from typing import Protocol
 
 from .noise import keyed_integer
 
-__all__ = ["STRETCH", "Entropy"]
+__all__ = ["RESEED_INTERVAL", "Entropy"]
 
-STRETCH = 0.02
+RESEED_INTERVAL = 0.02
 """The length of a reseeding interval, in virtual seconds."""
 
 
@@ -35,7 +35,7 @@ class Entropy(Random):
 
     def _reseed(self) -> None:
         """Reseed if a new interval has started."""
-        stretch = int(self._world.now / STRETCH)
+        stretch = int(self._world.now / RESEED_INTERVAL)
         if stretch != self._stretch:
             self._stretch = stretch
             self.seed(keyed_integer(self._world.seed, "entropy", self._name, stretch))

@@ -20,8 +20,8 @@ import msgspec
 from ..properties._support.interruption import Interrupted
 from ..properties.history import EVENTS, Event, Incident, Observe, Value
 from ..properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
-from .digest import Digest, canonical
-from .monitoring import PropertyError, Undecided, checked, misjudged
+from .digest import Digest, encode_detail
+from .monitoring import InterruptedMonitor, PropertyError, validate_feed_result, wrap_monitor_error
 from .payload import encode_observed
 from .record import LogLine
 from .trace import TraceEvent
@@ -93,7 +93,7 @@ class EventLog:
                 verdict = monitor.feed(event)
                 if verdict is not None:
                     prop = self._property_at(place)
-                    self.verdict, self.violated = checked(prop, monitor, verdict, event), monitor
+                    self.verdict, self.violated = validate_feed_result(prop, monitor, verdict, event), monitor
                     world.stopped = True
                     return
         except PropertyError as error:
@@ -102,11 +102,11 @@ class EventLog:
         except Interrupted as stop:
             stop.heard = True
             world.running = running
-            self.monitors[place] = Undecided(self._property_at(place), monitor, str(stop))
+            self.monitors[place] = InterruptedMonitor(self._property_at(place), monitor, str(stop))
             self.record(event, [later for later in left if later[0] > place])
         except Exception as error:  # noqa: BLE001  # a property is user code
             world.running = running
-            wrapped = misjudged(self._property_at(place), monitor, error, event)
+            wrapped = wrap_monitor_error(self._property_at(place), monitor, error, event)
             wrapped.__cause__ = error
             self.fail(wrapped)
         finally:
@@ -169,7 +169,7 @@ class EventLog:
         index = self.next_index()
         # Crash texts contain paths and addresses that vary between identical runs, so the digest omits them.
         shown = {key: value for key, value in detail.items() if key not in ("message", "traceback", "where")}
-        self.note((7, self.world.now, kind, host, canonical(shown)))
+        self.note((7, self.world.now, kind, host, encode_detail(shown)))
         if self.trace is not None:
             self.traced(index, kind, host, cause, detail)
         self.record(Incident(index, self.world.now, kind, host, detail))

@@ -14,7 +14,7 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any
 
-__all__ = ["authored", "awaited", "chain", "defined_at", "innermost", "is_checker", "is_program"]
+__all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker", "is_program"]
 
 _HERE = Path(__file__)
 _OURS = tuple(f"{top.as_posix()}/{name}/" for top in (_HERE.parents[1], _HERE.resolve().parents[1]) for name in ("sim", "real"))
@@ -45,7 +45,7 @@ def defined_at(function: object) -> str:
     return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
 
 
-def authored(error: BaseException) -> traceback.FrameSummary | None:
+def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:
     """Return the innermost user frame of an exception.  Fall back to a built-in checker's frame, then to the innermost frame."""
     frames: list[traceback.FrameSummary] = list(traceback.extract_tb(error.__traceback__))
     programs = [frame for frame in frames if is_program(frame.filename)]
@@ -53,21 +53,21 @@ def authored(error: BaseException) -> traceback.FrameSummary | None:
     return next((some[-1] for some in (own, programs, frames) if some), None)
 
 
-def awaited(coroutine: object) -> object:
+def awaited_object(coroutine: object) -> object:
     """Return the object that a suspended coroutine or generator is awaiting, or None."""
     return getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
 
 
-def chain(coroutine: Any) -> list[Any]:
+def await_chain(coroutine: Any) -> list[Any]:
     """Return a suspended coroutine and the chain of closable objects that it awaits, outermost first."""
     found = []
     while hasattr(coroutine, "close"):
         found.append(coroutine)
-        coroutine = awaited(coroutine)
+        coroutine = awaited_object(coroutine)
     return found
 
 
-def innermost(coroutine: object) -> str:
+def innermost_location(coroutine: object) -> str:
     """Return `file:line in name` for the deepest user frame of a suspended coroutine."""
     place = "nowhere"
     while coroutine is not None:
@@ -76,5 +76,5 @@ def innermost(coroutine: object) -> str:
             break
         if is_program(frame.f_code.co_filename):
             place = f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
-        coroutine = awaited(coroutine)
+        coroutine = awaited_object(coroutine)
     return place

@@ -8,17 +8,17 @@ from ..properties.history import Value
 from .fault import EFFECTS, Fault, FaultError, FaultOutcome
 from .frames import defined_at
 from .membership import REMOVED, SPARE
-from .user_errors import AuthorError, at, told
+from .user_errors import AuthorError, describe_user_error, format_location
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .world import World
 
-__all__ = ["end", "lasting", "outcome", "strike"]
+__all__ = ["end", "has_active_faults", "inject_fault", "outcome_detail"]
 
 
-def strike(fault: Fault, number: int, world: World) -> FaultOutcome:
+def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
     """Inject the fault of action `number` and return its outcome.
 
     Raises:
@@ -29,10 +29,12 @@ def strike(fault: Fault, number: int, world: World) -> FaultOutcome:
     except AuthorError:  # raised by a property that saw the fault's effect
         raise
     except Exception as error:
-        raise FaultError(f"{_describe_action(fault, number, world)} failed to strike: {told(error)}") from error
+        raise FaultError(f"{_describe_action(fault, number, world)} failed to strike: {describe_user_error(error)}") from error
     if not isinstance(result, FaultOutcome) or result.effect not in EFFECTS or not set(result.hosts) <= set(world.machines):
         needed = f"it must return a FaultOutcome, with one of {', '.join(EFFECTS)} as its effect and names of hosts"
-        raise FaultError(f"{_describe_action(fault, number, world)} returned {result!r}{at(defined_at(fault.strike))}: {needed}")
+        raise FaultError(
+            f"{_describe_action(fault, number, world)} returned {result!r}{format_location(defined_at(fault.strike))}: {needed}"
+        )
     return result
 
 
@@ -40,12 +42,12 @@ def _describe_action(fault: Fault, number: int, world: World) -> str:
     return f"the fault {fault.describe()} (action {number + 1}, at {world.now:.6f} s)"
 
 
-def outcome(result: FaultOutcome) -> dict[str, Value]:
+def outcome_detail(result: FaultOutcome) -> dict[str, Value]:
     """Return the trace details for the outcome of a fault."""
     return {"effect": result.effect} | ({"why": result.detail} if result.effect != "struck" and result.detail else {})
 
 
-def lasting(world: World) -> bool:
+def has_active_faults(world: World) -> bool:
     """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())
@@ -63,4 +65,4 @@ def end(fault: Fault | None, how: Callable[[], None], world: World) -> None:
         raise
     except Exception as error:
         which = f"the fault {fault.describe()}" if fault is not None else "a fault"
-        raise FaultError(f"{which} failed to end at {world.now:.6f} s: {told(error)}") from error
+        raise FaultError(f"{which} failed to end at {world.now:.6f} s: {describe_user_error(error)}") from error

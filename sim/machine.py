@@ -29,20 +29,20 @@ from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, c
 from ..properties.history import Value
 from .clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
-from .disk.errors import DiskTroubles
+from .disk.errors import ActiveDiskEffects
 from .entropy import Entropy
-from .kernel.stack import Stack
+from .kernel.stack import NetworkStack
 from .memory import MemoryLimits
 from .noise import keyed_integer
 from .runtime.trio_driver import Engine, HostClock
-from .runtime.trio_parts import ENDLESS, Awaited, Given, Parking
+from .runtime.trio_parts import ENDLESS, Parking, ResumeValue, TimedWait
 from .runtime.trio_sockets import hooks
 
 if TYPE_CHECKING:
     from .fs.process import HostFiles
     from .interpose.host_signals import Signals
     from .interpose.logs import Loggers
-    from .targeting import Armed
+    from .targeting import ArmedFault
     from .world import World
 
 __all__ = ["Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]
@@ -75,7 +75,7 @@ class Machine:
         self.began = 0.0  # when the current incarnation started, by its own wall clock
         self.handle_type: type[SimHost] = SimHost
         self.disk: DiskImage = DiskImage(world.persistence)
-        self.disk_troubles = DiskTroubles()
+        self.disk_troubles = ActiveDiskEffects()
         self.spoiled = False  # whether a fault has destroyed data that was, or seemed, durable
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
@@ -84,7 +84,7 @@ class Machine:
         self.files: HostFiles | None = None
         self.loggers: Loggers | None = None
         self.signals: Signals | None = None
-        self.stack: Stack | None = None
+        self.stack: NetworkStack | None = None
         self.powered = True
         self.sockets = hooks(self)
         self.incarnation = 0
@@ -94,7 +94,7 @@ class Machine:
         self.observed: dict[str, Value] = {}
         self.held: deque[Delivery] = deque()
         self.crossings: dict[str, int] = {}
-        self.armed: dict[str, list[Armed]] = {}
+        self.armed: dict[str, list[ArmedFault]] = {}
         self.wake_at = inf
         self.bound = -inf  # a lower bound on its next deadline, by its own clock
         self.wake_ticket = 0
@@ -155,21 +155,21 @@ class Machine:
         self.sockets = {}
         vars(self).pop("entropy", None)
 
-    def kernel(self) -> Stack:
+    def kernel(self) -> NetworkStack:
         """Return the machine's network stack, creating it on first use."""
         if self.stack is None:
-            self.stack = Stack(self)
+            self.stack = NetworkStack(self)
         return self.stack
 
     def install(self, program: Callable[[SimHost], Awaitable[None]], version: str) -> None:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
 
-    def arm(self, armed: Armed) -> None:
+    def arm(self, armed: ArmedFault) -> None:
         """Register a fault that waits for a boundary of this machine."""
         self.armed.setdefault(armed.event, []).append(armed)
 
-    def disarm(self, armed: Armed) -> None:
+    def disarm(self, armed: ArmedFault) -> None:
         """Unregister a waiting fault, if it is registered."""
         waiting = self.armed.get(armed.event, [])
         if armed in waiting:
@@ -231,8 +231,8 @@ class SimHost:
         self._inbox: deque[Delivery] = deque()
         self._first = Parking()  # the task that has waited longest; `_waiting` holds the others in order
         self._waiting: deque[Task] = deque()
-        self._replies: dict[int, Awaited] = {}
-        self._unused: list[Awaited] = []
+        self._replies: dict[int, TimedWait] = {}
+        self._unused: list[TimedWait] = []
         self._requests = machine.incarnation << 32
 
     @property
@@ -298,14 +298,14 @@ class SimHost:
         assert engine is not None
         if message.form == REPLY:
             reply = self._replies.pop(message.request, None)
-            return reply is not None and reply.give(Given(message.body))
+            return reply is not None and reply.give(ResumeValue(message.body))
         first = self._first
         if first.task is not None:
-            engine.reschedule(first.task, Given(message))
+            engine.reschedule(first.task, ResumeValue(message))
             first.task = None
             return True
         if self._waiting:
-            engine.reschedule(self._waiting.popleft(), Given(message))
+            engine.reschedule(self._waiting.popleft(), ResumeValue(message))
             return True
         self._inbox.append(message)
         return False
@@ -405,7 +405,7 @@ class SimDisk:
         """Sleep for `seconds` by the host's clock, like `trio.sleep`."""
         engine, task = self._machine.engine, current_task()
         assert engine is not None
-        bell = engine.bell(seconds, lambda: engine.reschedule(task, Given(None)))
+        bell = engine.bell(seconds, lambda: engine.reschedule(task, ResumeValue(None)))
 
         def abort(_: object) -> Abort:
             bell.silence()

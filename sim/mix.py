@@ -13,9 +13,9 @@ import msgspec
 
 from .fault import Fault, FaultError
 from .frames import defined_at
-from .user_errors import at, told
+from .user_errors import describe_user_error, format_location
 
-__all__ = ["AT_ONCE", "Cast", "Draw", "FaultMix", "downtime_of", "drawn", "duration_of", "target_of"]
+__all__ = ["AT_ONCE", "Cast", "Draw", "FaultMix", "downtime_of", "draw_from_mix", "duration_of", "target_of"]
 
 AT_ONCE = 0.0005
 """The downtime of a host that a supervisor restarts immediately, in seconds.  It is shorter than a message's latency."""
@@ -36,7 +36,7 @@ Draw: TypeAlias = Callable[[Random, Cast], Fault]
 """A function that draws one fault."""
 
 
-def drawn(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
+def draw_from_mix(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
     """Draw one fault from an entry of a mix.
 
     Raises:
@@ -46,9 +46,9 @@ def drawn(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
     try:
         fault: object = draw(random, cast)
     except Exception as error:
-        raise FaultError(f"no fault of the kind {name!r} can be drawn: {told(error)}") from error
+        raise FaultError(f"no fault of the kind {name!r} can be drawn: {describe_user_error(error)}") from error
     if not isinstance(fault, Fault):
-        where = at(defined_at(draw))
+        where = format_location(defined_at(draw))
         raise FaultError(f"drawing a fault of the kind {name!r} made {fault!r}{where}: it must be a Fault")
     return fault
 

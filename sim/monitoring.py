@@ -8,20 +8,29 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..properties._support.interruption import Interrupted, Judgement
+from ..properties._support.interruption import CheckScope, Interrupted
 from ..properties.history import Complete, Event, Incident, Invoke, render
 from ..properties.verdict import Monitor, Periodic, Property, Status, Verdict
 from .frames import defined_at
-from .user_errors import AuthorError, at, told
+from .user_errors import AuthorError, describe_user_error, format_location
 
-__all__ = ["PropertyError", "Undecided", "checked", "finished", "interrupted", "judged", "misjudged", "started"]
+__all__ = [
+    "InterruptedMonitor",
+    "PropertyError",
+    "check_events",
+    "finish_monitor",
+    "start_monitor",
+    "validate_feed_result",
+    "verdict_after_stop",
+    "wrap_monitor_error",
+]
 
 
 class PropertyError(AuthorError):
     """A property or specification raised an error or returned an invalid result while checking a run."""
 
 
-def started(prop: Property) -> Monitor:
+def start_monitor(prop: Property) -> Monitor:
     """Start a property and return its monitor.
 
     Raises:
@@ -30,17 +39,17 @@ def started(prop: Property) -> Monitor:
     try:
         monitor = prop.start()
     except Exception as error:
-        raise PropertyError(f"the property {named(prop)} cannot start: {told(error)}") from error
+        raise PropertyError(f"the property {property_name(prop)} cannot start: {describe_user_error(error)}") from error
     missing = [name for name in ("feed", "finish") if not callable(getattr(monitor, name, None))]
     if isinstance(monitor, type) or missing:
         what = f"the class {monitor.__name__}" if isinstance(monitor, type) else render(monitor)
-        where = at(defined_at(prop.start))
+        where = format_location(defined_at(prop.start))
         needed = "it must return a monitor, with feed() and finish()"
-        raise PropertyError(f"start() of the property {named(prop)} returned {what}{where}: {needed}")
+        raise PropertyError(f"start() of the property {property_name(prop)} returned {what}{where}: {needed}")
     return monitor
 
 
-def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Event) -> Verdict:
+def validate_feed_result(prop: Property | None, monitor: Monitor, verdict: object, event: Event) -> Verdict:
     """Validate and return a result of `feed` that is not None.
 
     Raises:
@@ -49,41 +58,41 @@ def checked(prop: Property | None, monitor: Monitor, verdict: object, event: Eve
     if isinstance(verdict, Verdict) and verdict.status is Status.INVALID:
         return verdict
     said = f"a verdict that is {verdict.status}" if isinstance(verdict, Verdict) else render(verdict)
-    where = at(defined_at(monitor.feed))
-    who = named(prop) if prop is not None else type(monitor).__name__
+    where = format_location(defined_at(monitor.feed))
+    who = property_name(prop) if prop is not None else type(monitor).__name__
     raise PropertyError(
         f"feed() of the property {who} returned {said}{where}, after {_describe_event(event)}: "
         "it must return an invalid Verdict as soon as nothing can repair the run, else None"
     )
 
 
-def finished(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
+def finish_monitor(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
     """Return a monitor's final verdict, or `unknown` if the check is interrupted (see `properties/_support/interruption.py`).
 
     Raises:
         PropertyError: `finish` raised an exception or did not return a verdict.
     """
     try:
-        with Judgement(lambda: f"the property {named(prop)}, {len(events):,} events"):
+        with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events"):
             verdict: object = monitor.finish()
     except Interrupted as stop:
         stop.heard = True
-        return Verdict(named(prop), Status.UNKNOWN, str(stop))
+        return Verdict(property_name(prop), Status.UNKNOWN, str(stop))
     except Exception as error:
-        raise misjudged(prop, monitor, error, None, len(events)) from error
+        raise wrap_monitor_error(prop, monitor, error, None, len(events)) from error
     if not isinstance(verdict, Verdict):
-        where = at(defined_at(monitor.finish))
-        raise PropertyError(f"finish() of the property {named(prop)} returned {render(verdict)}{where}: it must return a Verdict")
+        where = format_location(defined_at(monitor.finish))
+        raise PropertyError(f"finish() of the property {property_name(prop)} returned {render(verdict)}{where}: it must return a Verdict")
     return verdict
 
 
-class Undecided:
+class InterruptedMonitor:
     """A replacement for a monitor that was interrupted inside `feed`, and whose state is therefore unreliable."""
 
     kinds = ()
 
     def __init__(self, prop: Property | None, monitor: Monitor, why: str) -> None:
-        self._name = type(monitor).__name__ if prop is None else named(prop)
+        self._name = type(monitor).__name__ if prop is None else property_name(prop)
         self._why = why
 
     def feed(self, event: Event) -> Verdict | None:
@@ -94,12 +103,12 @@ class Undecided:
         return Verdict(self._name, Status.UNKNOWN, self._why)
 
 
-def interrupted(prop: Property, monitor: Monitor) -> Verdict:
+def verdict_after_stop(prop: Property, monitor: Monitor) -> Verdict:
     """Return a property's verdict after another property stopped the run.
 
     The verdict is `unknown`, unless a periodic monitor finds a violation in the events so far.
     """
-    if isinstance(monitor, Undecided):
+    if isinstance(monitor, InterruptedMonitor):
         return monitor.finish()
     verdict = monitor.so_far() if isinstance(monitor, Periodic) else None
     if verdict is not None:
@@ -107,36 +116,36 @@ def interrupted(prop: Property, monitor: Monitor) -> Verdict:
     return Verdict(prop.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
 
 
-def judged(prop: Property, events: Sequence[Event]) -> Verdict:
+def check_events(prop: Property, events: Sequence[Event]) -> Verdict:
     """Check the events of a finished run against a property and return the verdict.
 
     Raises:
         PropertyError: The property raised an exception or returned an invalid result.
     """
-    monitor = started(prop)
+    monitor = start_monitor(prop)
     try:
-        with Judgement(lambda: f"the property {named(prop)}, {len(events):,} events"):
+        with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events"):
             for event in events:
                 try:
                     verdict = monitor.feed(event)
                 except Exception as error:
-                    raise misjudged(prop, monitor, error, event) from error
+                    raise wrap_monitor_error(prop, monitor, error, event) from error
                 if verdict is not None:
-                    return checked(prop, monitor, verdict, event)
-            return finished(prop, monitor, events)
+                    return validate_feed_result(prop, monitor, verdict, event)
+            return finish_monitor(prop, monitor, events)
     except Interrupted as stop:
         stop.heard = True
-        return Verdict(named(prop), Status.UNKNOWN, str(stop))
+        return Verdict(property_name(prop), Status.UNKNOWN, str(stop))
 
 
-def misjudged(prop: Property | None, monitor: Monitor, error: Exception, event: Event | None, seen: int = 0) -> PropertyError:
+def wrap_monitor_error(prop: Property | None, monitor: Monitor, error: Exception, event: Event | None, seen: int = 0) -> PropertyError:
     """Build the `PropertyError` for a monitor that raised `error`.  `event` is None if it raised in `finish`."""
-    who = named(prop) if prop is not None else type(monitor).__name__
+    who = property_name(prop) if prop is not None else type(monitor).__name__
     when = f"when it was fed {_describe_event(event)}" if event is not None else f"at the end, after {seen:,} events"
-    return PropertyError(f"the property {who} failed to judge the run: {told(error)}, {when}")
+    return PropertyError(f"the property {who} failed to judge the run: {describe_user_error(error)}, {when}")
 
 
-def named(prop: Property) -> str:
+def property_name(prop: Property) -> str:
     """Return a property's name, or its class name if reading `name` raises."""
     try:
         return str(prop.name)

@@ -11,10 +11,10 @@ import trio
 from ..properties.history import FAIL, INFO, OK, Outcome, Value
 from .scenario import Failed, OperationSpec, Scenario, Unknown
 
-__all__ = ["carry_out"]
+__all__ = ["execute_operation"]
 
 
-async def carry_out(
+async def execute_operation(
     scenario: Scenario,
     spec: OperationSpec,
     client: Any,

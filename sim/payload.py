@@ -15,7 +15,7 @@ import msgspec
 
 from ..properties.history import Value
 
-__all__ = ["encode", "encode_observed", "encode_recorded", "unshared"]
+__all__ = ["copy_values", "encode", "encode_observed", "encode_recorded"]
 
 _FIT = "None, numbers, strings, bytes, tuples, enums, frozen dataclasses or frozen msgspec structs"
 _SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
@@ -76,7 +76,7 @@ def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> byte
         raise TypeError(f"{of % name if name else of} {value!r}, which cannot be recorded: {error}") from error
 
 
-def unshared(values: Mapping[str, Value]) -> dict[str, Value]:
+def copy_values(values: Mapping[str, Value]) -> dict[str, Value]:
     """Copy `values` so that strings, bytes and plain tuples are new objects, as they are in a schedule read from a file.
 
     A drawn value is the same object in every call.  A program can observe that identity, for example through `pickle`, and would then

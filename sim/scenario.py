@@ -44,7 +44,7 @@ from .fs.models import POSIX
 from .machine import SimHost
 from .mix import Cast, FaultMix
 from .noise import keyed_integer
-from .user_errors import at
+from .user_errors import format_location
 
 if TYPE_CHECKING:
     from .world import World
@@ -162,7 +162,7 @@ def operation(
         ScenarioError: The decorator was used without parentheses.
     """
     if misused:
-        raise ScenarioError(f"write @operation() and not @operation{at(defined_at(misused[0]))}: the parentheses are required")
+        raise ScenarioError(f"write @operation() and not @operation{format_location(defined_at(misused[0]))}: the parentheses are required")
 
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0

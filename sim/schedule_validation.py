@@ -17,13 +17,13 @@ from .schedule import Action, Call, DiskNoise, MessageNoise, Override, Schedule,
 if TYPE_CHECKING:
     from .scenario import Scenario
 
-__all__ = ["strangers"]
+__all__ = ["find_unknown_names"]
 
 SEVERAL = ("minority", "majority", "all")
 """Targets that select several hosts.  See `Targeting.resolve_several`."""
 
 
-def strangers(schedule: Schedule, scenario: type[Scenario]) -> Iterator[tuple[str, int, str]]:
+def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator[tuple[str, int, str]]:
     """Yield (field, position, message) for each name in the schedule that the scenario lacks.  Position -1 means the whole field."""
     if schedule.mutant is not None and schedule.mutant not in scenario.mutants:
         yield "mutant", -1, f"{scenario.label()} has no mutant {schedule.mutant!r}{_list_choices(scenario.mutants)}"

@@ -20,24 +20,24 @@ from ..properties.history import INFO, Complete, History, Invoke, Outcome, Value
 from ..properties.invariants.safety import NoCrash
 from ..properties.verdict import Property
 from .budget import impaired
-from .call_targets import asked
+from .call_targets import find_call_targets
 from .clock import UPTIME
 from .fault import ANY
 from .frames import defined_at
 from .fs.models import LEGACY, MODELS
-from .injection import lasting, outcome, strike
+from .injection import has_active_faults, inject_fault, outcome_detail
 from .machine import Machine
-from .monitoring import finished, interrupted, judged, started
+from .monitoring import check_events, finish_monitor, start_monitor, verdict_after_stop
 from .noise import NoiseSource
-from .operations import carry_out
-from .payload import encode_recorded, unshared
+from .operations import execute_operation
+from .payload import copy_values, encode_recorded
 from .record import ENDED, Record, Statistics, Strike
-from .runtime.trio_parts import Given, Parking, TimeLimit
+from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
-from .targeting import Armed
+from .targeting import ArmedFault
 from .trace import TraceEvent
-from .validation import validated
+from .validation import first_scenario_problem
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -105,7 +105,7 @@ class Session:
         persistence: str | None = None,
     ) -> None:
         kind = scenario.mutant(mutant).fitted(settings or {})
-        problem = validated(kind)
+        problem = first_scenario_problem(kind)
         if problem is not None:
             raise ScenarioError(problem)
         persistence = scenario.persistence if persistence is None else persistence
@@ -115,7 +115,7 @@ class Session:
         self.operations = kind.operations()
         noise = noise or Noise()
         usual = {name: values[0] for name, values in kind.settings.items()}
-        chosen = unshared(usual | dict(settings or {}))
+        chosen = copy_values(usual | dict(settings or {}))
         self._header = Schedule(
             scenario=reference or kind.label(),
             seed=seed,
@@ -170,7 +170,7 @@ class Session:
         if not judge:
             self.properties = []
         self.world.properties = self.properties
-        self.world.monitors = [started(prop) for prop in self.properties]
+        self.world.monitors = [start_monitor(prop) for prop in self.properties]
         self.world.boot()
         self._begin()
 
@@ -312,7 +312,7 @@ class Session:
         log.record(invoke)
         task, desk.task = desk.task, None
         assert machine.engine is not None
-        machine.engine.reschedule(task, Given((spec, action, invoke)))
+        machine.engine.reschedule(task, ResumeValue((spec, action, invoke)))
         world.run(machine)
         return True
 
@@ -334,10 +334,10 @@ class Session:
         # Read the phases before the fault can change them.
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in world.machines.items()}
         with world.drive:
-            result = strike(fault, number, world)
+            result = inject_fault(fault, number, world)
         world.strike_index, world.strike_action, world.striking = outer
         if world.event_log.trace is not None:
-            world.event_log.amend(index, outcome(result))
+            world.event_log.amend(index, outcome_detail(result))
         if result.effect == "struck":
             world.injected[number] = fault, result.hosts
         phase = phases[result.hosts[0]] if result.hosts else ""
@@ -357,7 +357,7 @@ class Session:
             self._strike(number, action)
 
         role = None if machine is not None or boundary.host == ANY else boundary.host
-        armed = Armed(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
+        armed = ArmedFault(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
         for machine in machines:
             machine.arm(armed)
 
@@ -372,7 +372,7 @@ class Session:
             desk.task = task
             spec, action, invoke = await called
             host.begin(invoke.time)
-            ended, result, error = await carry_out(self.scenario, spec, host, unshared(action.arguments), limit)
+            ended, result, error = await execute_operation(self.scenario, spec, host, copy_values(action.arguments), limit)
             if desk.machine.handle is not host:  # the client was killed
                 return
             try:
@@ -456,7 +456,7 @@ class Session:
         for number, action in self._waiting.items():
             self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.index))
         self._waiting.clear()
-        if self._header.calm_at or (any(one.struck for one in self._strikes) and lasting(world)):
+        if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
         world.incident("calm")
         world.noise.calm()
@@ -492,11 +492,11 @@ class Session:
             if world.verdict is not None and monitor is world.violated:
                 verdicts.append(world.verdict)
             elif cut_short:
-                verdicts.append(interrupted(prop, monitor))
+                verdicts.append(verdict_after_stop(prop, monitor))
             else:
-                verdicts.append(finished(prop, monitor, world.history))
+                verdicts.append(finish_monitor(prop, monitor, world.history))
         if self.properties and self._survived and not cut_short and self._owes_liveness():
-            verdicts += [judged(prop, world.history) for prop in self.scenario.liveness]
+            verdicts += [check_events(prop, world.history) for prop in self.scenario.liveness]
         boundaries = {"send": 0, "deliver": 0, "disk": 0}
         for machine in world.machines.values():
             boundaries["send"] += machine.sends
@@ -530,7 +530,7 @@ class Session:
             calmed=self._calmed,
             changed=self._changed,
             missed=missed,
-            asked=asked(self._actions, missed, world.trace, world.system) if world.trace is not None else {},
+            asked=find_call_targets(self._actions, missed, world.trace, world.system) if world.trace is not None else {},
         )
 
 

@@ -9,7 +9,7 @@ from ..properties.history import Value
 from .fault import ANY
 from .noise import keyed_integer
 
-__all__ = ["UNSYNCED", "Aim", "Armed", "Target", "Targeting"]
+__all__ = ["UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.
@@ -24,7 +24,7 @@ class Target(Protocol):
     name: str
     role: str
     observed: dict[str, Value]
-    armed: dict[str, list[Armed]]
+    armed: dict[str, list[ArmedFault]]
 
     @property
     def disk(self) -> object:
@@ -36,12 +36,12 @@ class Target(Protocol):
         """True while a program runs there."""
         ...
 
-    def disarm(self, armed: Armed) -> None:
+    def disarm(self, armed: ArmedFault) -> None:
         """Unregister a waiting fault, if it is registered."""
         ...
 
 
-class Armed:
+class ArmedFault:
     """A fault that waits for a boundary.  `strike` is called at the `remaining`-th occurrence of `event` from now.
 
     With a `role`, the fault is armed on every system host, and only events of a host that has the role count.  With a `phase`, events count
@@ -115,7 +115,7 @@ class Targeting(Generic[_Machine]):
 
     def cross(self, machine: _Machine, *events: str) -> None:
         """Count a boundary of `machine` for its armed faults, and inject the first fault that is due."""
-        ready: Armed | None = None
+        ready: ArmedFault | None = None
         if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
             events = (*events, UNSYNCED)
         for event in events:

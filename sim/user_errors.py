@@ -7,16 +7,16 @@ source line and the cause.
 from __future__ import annotations
 
 from ..properties.history import HistoryError
-from .frames import authored, is_checker
+from .frames import innermost_user_frame, is_checker
 
-__all__ = ["AuthorError", "at", "told"]
+__all__ = ["AuthorError", "describe_user_error", "format_location"]
 
 
 class AuthorError(ValueError):
     """A property, fault or fault generator of the scenario failed."""
 
 
-def told(error: Exception) -> str:
+def describe_user_error(error: Exception) -> str:
     """Describe an exception on one line, with the innermost source line of user code if there is one."""
     try:
         text = str(error)
@@ -24,14 +24,14 @@ def told(error: Exception) -> str:
         text = "whose text cannot be made"
     # A HistoryError is already a complete sentence.
     what = text if isinstance(error, HistoryError) else f"{type(error).__name__}{f': {text}' if text else ''}"
-    frame = authored(error)
-    where = at(f"{frame.filename}:{frame.lineno} in {frame.name}") if frame is not None else ""
+    frame = innermost_user_frame(error)
+    where = format_location(f"{frame.filename}:{frame.lineno} in {frame.name}") if frame is not None else ""
     # Omit the location if the message already has it, or if a built-in checker rejected its input.
     if where in what or (isinstance(error, HistoryError) and frame is not None and is_checker(frame.filename)):
         where = ""
     return "; ".join([what + where, *map(str, getattr(error, "__notes__", ()))])
 
 
-def at(where: str) -> str:
+def format_location(where: str) -> str:
     """Return ` (where)`, or "" if `where` is empty."""
     return f" ({where})" if where else ""

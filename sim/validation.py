@@ -17,7 +17,7 @@ from .fs.models import MODELS
 from .mix import FaultMix
 from .scenario import Scenario
 
-__all__ = ["problems", "validated"]
+__all__ = ["first_scenario_problem", "scenario_problems"]
 
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
@@ -33,18 +33,18 @@ SELECTORS = ("acknowledged", "surviving", "select", "pending")
 _valid: WeakSet[type[Scenario]] = WeakSet()
 
 
-def validated(scenario: type[Scenario]) -> str | None:
+def first_scenario_problem(scenario: type[Scenario]) -> str | None:
     """Return a message for the first problem of a scenario, or None."""
     if scenario in _valid:
         return None
-    problem = next(problems(scenario), None)
+    problem = next(scenario_problems(scenario), None)
     if problem is not None:
         return f"{scenario.__name__}: {problem}"
     _valid.add(scenario)
     return None
 
 
-def problems(scenario: type[Scenario]) -> Iterator[str]:
+def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     """Yield a message for each problem of a scenario."""
     yield from _check_spelling(scenario)
     for attribute in ("hosts", "outsiders", "spares"):

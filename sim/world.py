@@ -32,7 +32,7 @@ from typing import TYPE_CHECKING, Any
 from ..properties.history import Event, Value
 from ..properties.verdict import Monitor, Property, Verdict
 from .clock import UPTIME
-from .cpu import stand_still
+from .cpu import stall_machine
 from .digest import BLOCK, Digest
 from .event_log import EventLog
 from .fault_ends import FaultEnds
@@ -47,9 +47,9 @@ from .noise import NoiseSource
 from .payload import encode
 from .record import LogLine
 from .runtime.activation import Drive
-from .runtime.finalizers import Estate
+from .runtime.finalizers import FinalizerTracker
 from .runtime.task_order import arrange
-from .runtime.teardown import bury, collect, open_worlds
+from .runtime.teardown import collect, open_worlds, tear_down_programs
 from .runtime.trio_driver import Engine, LivelockError, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
@@ -175,7 +175,7 @@ class World:
         """The pending events."""
         self._dead: list[tuple[Machine, Engine]] = []
         self._buried = False
-        self.estate: Estate = Estate()
+        self.estate: FinalizerTracker = FinalizerTracker()
         self.trap = TaskTrap(partial(arrange, self))
         self.drive = Drive(self, self.trap)
         self._ends = 0
@@ -416,7 +416,7 @@ class World:
                 return
             deadline = inf
         if clock.blocked or machine.slow:
-            stand_still(self, machine)
+            stall_machine(self, machine)
         if engine.finished:
             self._on_exit(machine, engine.error())
         elif deadline != machine.bound or machine.wake_at == inf:
@@ -572,12 +572,12 @@ class World:
             if machine.engine is not None:
                 self._dead.append((machine, machine.engine))
                 machine.engine = machine.handle = None
-        bury(self, self._dead)
+        tear_down_programs(self, self._dead)
         self.heap.clear()
         self._buried = True
 
     def dissolve(self) -> None:
-        """Break the reference cycles of a world after `bury`, so that it is freed without a garbage collection."""
+        """Break the reference cycles of a world after `tear_down_programs`, so that it is freed without a garbage collection."""
         for machine in self.machines.values():
             machine.dissolve()
         self.network.dissolve()

@@ -12,19 +12,19 @@ from typing import NamedTuple
 
 import msgspec
 
-from ...properties._support.interruption import watching
+from ...properties._support.interruption import check_watcher
 from ...report.stats import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..finding import encode_run, expected
-from .check_timeout import LONGEST, Patience, listening, longest
+from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .loop import search
 from .profiler import Sampler
-from .sampling_timer import ticking
-from .sources import LoadedSources, Source
+from .sampling_timer import sample_main_thread
+from .sources import LoadedSources, ModuleSource
 
-__all__ = ["Batch", "Campaign", "Failed", "run_batch", "run_for_parent"]
+__all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"]
 
 
 class Campaign(NamedTuple):
@@ -43,7 +43,7 @@ class Campaign(NamedTuple):
     persistence: str | None = None
 
 
-class Failed(msgspec.Struct, frozen=True):
+class CampaignFailure(msgspec.Struct, frozen=True):
     """A failure in a campaign.  `schedule` is the content of the file that replays it."""
 
     number: int
@@ -70,10 +70,10 @@ class Batch(msgspec.Struct):
 
     first: int
     tallies: list[Tally] = []
-    failures: list[Failed] = []
+    failures: list[CampaignFailure] = []
     found: dict[str, int] = {}
     stopped: bool = False
-    sources: dict[str, Source] = {}
+    sources: dict[str, ModuleSource] = {}
     code: str = ""
     worker: str = ""
 
@@ -95,7 +95,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         if record.failure is not None:
             batch.failures.append(_failed(scenario, number, record))
 
-    while (begin := first + len(batch.tallies)) < examples and not watching.stop():  # `search` returns at each failure
+    while (begin := first + len(batch.tallies)) < examples and not check_watcher.stop():  # `search` returns at each failure
         search(
             scenario,
             seed=campaign.seed,
@@ -106,9 +106,9 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
             nemesis=campaign.nemesis,
             reference=campaign.scenario,
             each=count,
-            stop=watching.stop,
+            stop=check_watcher.stop,
         )
-    batch.stopped = watching.stopped
+    batch.stopped = check_watcher.stopped
     return batch
 
 
@@ -118,9 +118,9 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     Slow checks print nothing here, because the parent reports progress.  After the first batch, loaded objects are frozen so that later
     garbage collections skip them.
     """
-    patience, sampler = Patience(lambda _line: None, limit=longest(campaign.judging)), Sampler()
+    patience, sampler = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging)), Sampler()
     loaded = _loaded_sources()
-    with listening(patience), ticking(patience.look, sampler.look):
+    with monitor_checks(patience), sample_main_thread(patience.look, sampler.look):
         code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)
         loaded.update()  # now, since the files may be edited while the batch runs
         batch = run_batch(campaign, first, examples)
@@ -131,11 +131,11 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     return batch
 
 
-def _failed(scenario: type[Scenario], number: int, record: Record) -> Failed:
+def _failed(scenario: type[Scenario], number: int, record: Record) -> CampaignFailure:
     verdict = record.failure
     assert verdict is not None
     name, kind = verdict.signature
-    return Failed(number, name, kind, verdict.reason, len(record.schedule.actions), encode_run(record, scenario))
+    return CampaignFailure(number, name, kind, verdict.reason, len(record.schedule.actions), encode_run(record, scenario))
 
 
 @cache

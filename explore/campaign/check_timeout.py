@@ -16,11 +16,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-from ...properties._support.interruption import Interrupted, Judgement, watching
+from ...properties._support.interruption import CheckScope, Interrupted, check_watcher
 from ...sim.event_log import Chronicle
 from .sampling_timer import TICK
 
-__all__ = ["BRIEF", "LONGEST", "Patience", "listening", "longest", "seconds_in"]
+__all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "monitor_checks", "seconds_in"]
 
 LONGEST = 60.0
 """The default time limit for checking one property on one run, in seconds of real time."""
@@ -38,7 +38,7 @@ AGAIN = 5.0
 """Seconds until a check that continues after `Interrupted` is interrupted again.  Freeing a large search can take a few."""
 
 
-def longest(usual: float = LONGEST) -> float:
+def check_time_limit(usual: float = LONGEST) -> float:
     """Return the time limit of one check in seconds, from `KILLPOINT_JUDGING` or `usual`.  A value of 0 gives infinity.
 
     Raises:
@@ -65,7 +65,7 @@ def seconds_in(variable: str, usual: float, what: str) -> float:
     return seconds
 
 
-class Patience:
+class CheckTimer:
     """A listener that reports slow checks and interrupts them after `limit` seconds.
 
     It first calls `tell` with a progress line after `seconds`, and then at growing intervals.
@@ -126,8 +126,8 @@ class Patience:
         """Return the reason to interrupt a check that has run for `passed` seconds, or an empty string."""
         if passed >= self._limit:
             return f"not decided within {self._limit:g} s, which depends on the machine (KILLPOINT_JUDGING sets another limit)"
-        if passed >= GRACE and watching.stop():
-            watching.stopped = True
+        if passed >= GRACE and check_watcher.stop():
+            check_watcher.stopped = True
             return f"not decided when it was stopped, after {passed:.0f} s"
         return ""
 
@@ -161,17 +161,17 @@ class Patience:
 
 
 _BOOKKEEPING = tuple(
-    method.__code__ for method in (Patience.begun, Patience.ended, Patience.goes_on, Judgement.__enter__, Judgement.__exit__)
+    method.__code__ for method in (CheckTimer.begun, CheckTimer.ended, CheckTimer.goes_on, CheckScope.__enter__, CheckScope.__exit__)
 )
 """Code that must not be interrupted, because an exception there would leave a finished check on the stack."""
 
 
 @contextmanager
-def listening(patience: Patience) -> Iterator[None]:
+def monitor_checks(patience: CheckTimer) -> Iterator[None]:
     """Install `patience` as the listener for all checks inside the block."""
-    before, watching.listener = watching.listener, patience
-    watching.stopped = False
+    before, check_watcher.listener = check_watcher.listener, patience
+    check_watcher.stopped = False
     try:
         yield
     finally:
-        watching.listener = before
+        check_watcher.listener = before

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import combinations
 
-from ...report.formatting import counted
+from ...report.formatting import format_count
 from ...report.stats import Tally
 
 __all__ = ["Novelty", "situations"]
@@ -57,4 +57,4 @@ class Novelty:
         if schedules < 2:
             return ""
         met = "reached a new situation (a new combination of faults, outcomes or injection points)"
-        return f"{counted(fresh, 'schedule') if fresh else 'None'} of the last {schedules:,} {met}."
+        return f"{format_count(fresh, 'schedule') if fresh else 'None'} of the last {schedules:,} {met}."

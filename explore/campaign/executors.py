@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from ...properties._support.interruption import watching
+from ...properties._support.interruption import check_watcher
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
 from .batch import Batch, Campaign, run_for_parent
@@ -76,7 +76,7 @@ def processes(number: int) -> Iterator[Pool]:
 def _watch_parent(ended: Connection) -> None:
     """Start a thread that requests a stop when the parent closes the pipe, and that exits this process if the parent dies."""
     parent, stopped = parent_process(), threading.Event()
-    watching.stop = stopped.is_set
+    check_watcher.stop = stopped.is_set
 
     def follow() -> None:
         ended.poll(None)

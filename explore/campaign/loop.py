@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from ...properties._support.gc_control import settled
+from ...properties._support.gc_control import gc_frozen
 from ...sim.interpose.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -42,7 +42,7 @@ def search(
     """
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
-    with settled():
+    with gc_frozen():
         for number in range(first, examples):
             if stop():
                 return None

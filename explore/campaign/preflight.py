@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...properties.invariants.recovery import Progress
 from ...sim.scenario import Scenario
 
-__all__ = ["pointless"]
+__all__ = ["preflight_warnings"]
 
 ALONE = {
     "partition": "a partition separates hosts; use flap or swizzle to cut a host off from its clients",
@@ -15,7 +15,7 @@ ALONE = {
 """The fault kinds that need a second host, each with an explanation that suggests alternatives."""
 
 
-def pointless(scenario: type[Scenario]) -> list[str]:
+def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     """Return a warning for each fault kind that needs a second host and has none, and for `Progress` without a final operation."""
     lines = []
     if len(scenario.hosts) == 1:

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from ...report.crash_report import CrashReport, crash_report_lines
-from ...report.formatting import counted
+from ...report.formatting import format_count
 from ...report.text import conditions_text, failing_lines, run_lines
 from ...sim import codec
 from ...sim.fs.models import EXT4
@@ -20,17 +20,17 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, Schedule
 from ...sim.session import run
-from ..annotated_run import retold
+from ..annotated_run import add_contacted_hosts
 from ..catalog import refers_to
 from ..explain.crashes import explain_crashes
 from ..ext4_check import Ext4Check, ext4_lines
 from ..finding import UNSHRUNK, compare_with_ext4
 from ..stale import stale_warning
 
-__all__ = ["Saved", "applies_under", "saved_failures"]
+__all__ = ["SavedFailure", "applies_under", "saved_failures"]
 
 
-class Saved(msgspec.Struct, frozen=True):
+class SavedFailure(msgspec.Struct, frozen=True):
     """A saved failure and the record of its replay.  `stale` is the result of `stale_warning`."""
 
     path: Path
@@ -47,7 +47,7 @@ class Saved(msgspec.Struct, frozen=True):
     def lines(self) -> list[str]:
         """Return the report lines for a saved failure that still fails."""
         schedule = self.record.schedule
-        size = counted(len(schedule.actions), "action")
+        size = format_count(len(schedule.actions), "action")
         return [
             *failing_lines(self.record),
             f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}:",
@@ -71,7 +71,7 @@ def saved_failures(
     mutant: str | None = None,
     budget: str | None = None,
     stop: Callable[[], bool] = lambda: False,
-) -> Iterator[Saved]:
+) -> Iterator[SavedFailure]:
     """Replay the schedules in `folder` that match the scenario, mutant and budget, in order of file name.
 
     Skip files that are not schedules or no longer fit the scenario.  If the user selected fault kinds, skip schedules that inject only
@@ -95,4 +95,4 @@ def saved_failures(
             record = run(schedule, scenario)
             stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
             report = explain_crashes(record, scenario, stop)
-            yield Saved(path, record if record.failure is None else retold(record, scenario), stale, ext4, report)
+            yield SavedFailure(path, record if record.failure is None else add_contacted_hosts(record, scenario), stale, ext4, report)

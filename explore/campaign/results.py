@@ -21,10 +21,10 @@ from typing import Self
 
 import msgspec
 
-from ...report.campaign import CampaignReport, Group
+from ...report.campaign import CampaignReport, FailureGroup
 from ...report.stats import Tally
-from .batch import Batch, Campaign, Failed
-from .sources import LocalSources, Source, edited_since
+from .batch import Batch, Campaign, CampaignFailure
+from .sources import LocalSources, ModuleSource, edited_since
 
 __all__ = ["Results", "ResultsError"]
 
@@ -159,11 +159,11 @@ class Results:
 
     # -- reading ----------------------------------------------------------------------------------
 
-    def sources(self) -> dict[str, Source]:
+    def sources(self) -> dict[str, ModuleSource]:
         """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
         if not self._db.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
             return {}
-        return {name: Source(path, digest) for name, path, digest in self._db.execute("SELECT module, path, digest FROM sources")}
+        return {name: ModuleSource(path, digest) for name, path, digest in self._db.execute("SELECT module, path, digest FROM sources")}
 
     def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
         """Yield the schedules from `first` to `examples - 1` that have not run yet, as half-open ranges of at most `size` schedules."""
@@ -187,10 +187,10 @@ class Results:
                 total.merge(msgspec.json.decode(text, type=Tally))
         return total
 
-    def failures(self) -> Iterator[tuple[int, Failed]]:
+    def failures(self) -> Iterator[tuple[int, CampaignFailure]]:
         """Yield each failure with its seed, ordered by seed and number."""
         for seed, *fields in self._db.execute("SELECT * FROM failures ORDER BY seed, number"):
-            yield seed, Failed(*fields)
+            yield seed, CampaignFailure(*fields)
 
     def report(self) -> CampaignReport:
         """Return the report of the whole campaign.  It does not depend on the order in which batches arrived."""
@@ -200,15 +200,15 @@ class Results:
         tally.reasons = dict(sorted({**tally.reasons, **first}.items()))
         return CampaignReport(self.scenario, self.mutant, self.budget, self.faults, self.seeds(), tally, self._groups())
 
-    def _groups(self) -> tuple[Group, ...]:
-        found: dict[tuple[str, str], list[tuple[int, Failed]]] = {}
+    def _groups(self) -> tuple[FailureGroup, ...]:
+        found: dict[tuple[str, str], list[tuple[int, CampaignFailure]]] = {}
         for seed, failed in self.failures():
             found.setdefault((failed.property, failed.kind), []).append((seed, failed))
         groups = []
         for (name, kind), members in found.items():
             seed, shortest = min(members, key=lambda member: member[1].actions)
             seeds = len({seed for seed, _ in members})
-            groups.append(Group(name, kind, len(members), seeds, shortest.reason, shortest.actions, seed, shortest.number))
+            groups.append(FailureGroup(name, kind, len(members), seeds, shortest.reason, shortest.actions, seed, shortest.number))
         return tuple(sorted(groups, key=lambda group: -group.times))
 
 

@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
-__all__ = ["TICK", "ticking"]
+__all__ = ["TICK", "sample_main_thread"]
 
 TICK = 0.1
 """Seconds between two samples."""
 
 
 @contextmanager
-def ticking(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
+def sample_main_thread(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
     """Call each of `looks` with the current frame every `TICK` seconds inside the block.  Their exceptions are raised in that frame.
 
     This does nothing outside the main thread, on Windows, or if `SIGALRM` already has a handler.

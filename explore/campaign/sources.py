@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-__all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "Source", "edited_since", "is_user_module", "killpoint_digest"]
+__all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "ModuleSource", "edited_since", "is_user_module", "killpoint_digest"]
 
 KILLPOINT = "Killpoint"
 """The entry that covers all of Killpoint except the bundled systems, which count as a scenario's modules."""
@@ -26,7 +26,7 @@ _SYSTEMS = "model"
 _STANDARD = tuple(f"{sysconfig.get_path(name)}{os.sep}" for name in ("stdlib", "platstdlib"))
 
 
-class Source(msgspec.Struct, frozen=True, array_like=True):
+class ModuleSource(msgspec.Struct, frozen=True, array_like=True):
     """The file of a module, and the digest of its content."""
 
     path: str
@@ -67,9 +67,9 @@ class LoadedSources:
     def __init__(self) -> None:
         self._seen = {name for name, path in _module_files() if _is_library(path) and not name.startswith(f"{_PACKAGE}.")}
         self._count = 0
-        self._sources = {KILLPOINT: Source("", killpoint_digest())}
+        self._sources = {KILLPOINT: ModuleSource("", killpoint_digest())}
 
-    def update(self) -> dict[str, Source]:
+    def update(self) -> dict[str, ModuleSource]:
         """Hash the modules that were imported since the last call, and return all entries by module name.
 
         Call it soon after each import.  A file that is edited between its import and this call gets the wrong digest.
@@ -80,7 +80,7 @@ class LoadedSources:
                 if name not in self._seen:
                     self._seen.add(name)
                     if _belongs_to_scenario(name, path) and (digest := _file_digest(Path(path))):
-                        self._sources[name] = Source(path, digest)
+                        self._sources[name] = ModuleSource(path, digest)
         return dict(self._sources)
 
 
@@ -88,9 +88,9 @@ class LocalSources:
     """This machine's copy of the code.  Each file is read once, when it is first compared."""
 
     def __init__(self) -> None:
-        self._sources = {KILLPOINT: Source("", killpoint_digest())}
+        self._sources = {KILLPOINT: ModuleSource("", killpoint_digest())}
 
-    def first_difference(self, sources: Mapping[str, Source]) -> str | None:
+    def first_difference(self, sources: Mapping[str, ModuleSource]) -> str | None:
         """Return the name of the first of `sources` that differs here, with its file, or None if all are equal.
 
         An installed package that is missing here is not a difference: Killpoint and other libraries load optional ones where they exist.
@@ -98,7 +98,7 @@ class LocalSources:
         for name, theirs in sources.items():
             if name not in self._sources:
                 path = _locate(name) or theirs.path
-                self._sources[name] = Source(path, _file_digest(Path(path)))
+                self._sources[name] = ModuleSource(path, _file_digest(Path(path)))
             ours = self._sources[name]
             if ours.digest != theirs.digest and (ours.digest or not _is_library(theirs.path)):
                 return name if name == KILLPOINT else f"the module {name} ({ours.path})"

@@ -14,18 +14,18 @@ import msgspec
 from ...properties.history import History
 from ...properties.verdict import Status
 from ...sim.interpose import current as running
-from ...sim.monitoring import judged
+from ...sim.monitoring import check_events
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import LINGER, Session
 from ...sim.targeting import UNSYNCED
-from .points import Crash, Point, injected
+from .points import Crash, Point, crash_action
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["AFTER", "Trunk"]
+__all__ = ["AFTER", "BaselineRun"]
 
 AFTER = 1
 """The number of workload calls to make after a crash.  Few are needed to show that the system works again, and each costs time."""
@@ -34,7 +34,7 @@ QUIET, LOOK = 0.6, 0.1
 """A run has settled after `QUIET` virtual seconds without history events or disk operations.  It is polled every `LOOK` seconds."""
 
 
-class Trunk(Session):
+class BaselineRun(Session):
     """A session that calls `ask` at every injection point of `hosts`.
 
     `ask` receives the point and its machine.  It returns the crash to inject there, or None.
@@ -48,10 +48,10 @@ class Trunk(Session):
     """If True, the recovery phase has its full length, and the digest equals that of the schedule.  If False, it ends once all is quiet."""
 
     @classmethod
-    def of(cls, schedule: Schedule, scenario: type[Scenario]) -> Trunk:
+    def of(cls, schedule: Schedule, scenario: type[Scenario]) -> BaselineRun:
         """Create a baseline run with the seed, noise and settings of a schedule.  The schedule's actions are not applied."""
         trunk = cls.under(schedule, scenario)
-        assert isinstance(trunk, Trunk)
+        assert isinstance(trunk, BaselineRun)
         return trunk
 
     def follow(self, calls: Sequence[Action], hosts: frozenset[str], ask: Callable[[Point, Machine], Crash | None]) -> None:
@@ -96,7 +96,7 @@ class Trunk(Session):
     def strike(self) -> None:
         """Inject the most recently chosen crash, exactly as a schedule's action would."""
         number = len(self.crashes) - 1
-        self._strike(number, injected(self.crashes[number]))
+        self._strike(number, crash_action(self.crashes[number]))
         if not self.again:
             for name in self.hosts:
                 self.world.machines[name].armed = {}
@@ -115,7 +115,7 @@ class Trunk(Session):
             self.world.advance(self.scenario.calm)
             self._call_final_operations()
         history = self.world.history
-        verdicts = tuple(judged(each, history) for each in self.properties)
+        verdicts = tuple(check_events(each, history) for each in self.properties)
         return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts)
 
     def _calm_down(self) -> None:
@@ -155,7 +155,7 @@ class Trunk(Session):
 class _ArmedEverywhere(dict[str, Any]):
     """A replacement for `Machine.armed` that has a pending trigger at every injection point."""
 
-    def __init__(self, trunk: Trunk, machine: Machine) -> None:
+    def __init__(self, trunk: BaselineRun, machine: Machine) -> None:
         super().__init__(trunk=())  # must not be empty, or the machine skips the lookup
         self._trunk = trunk
         self._machine = machine
@@ -171,7 +171,7 @@ class _Trigger:
     number = 0
     remaining = 1
 
-    def __init__(self, trunk: Trunk, event: str) -> None:
+    def __init__(self, trunk: BaselineRun, event: str) -> None:
         self._trunk = trunk
         self.event = event
         self.strike = trunk.strike

@@ -21,17 +21,17 @@ from .points import KILL
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["Promises", "Remains", "Sampling", "Turns"]
+__all__ = ["AcknowledgementCounter", "CoveredStates", "RepeatFilter", "Sampling"]
 
 
 MESSAGES = 8
-"""The `always` of `Turns` for crashes that differ only in the messages sent within the system."""
+"""The `always` of `RepeatFilter` for crashes that differ only in the messages sent within the system."""
 
 PARTS = 32
-"""The `always` of `Turns` for `Sampling.at`."""
+"""The `always` of `RepeatFilter` for `Sampling.at`."""
 
 
-class Turns:
+class RepeatFilter:
     """A filter that thins out repetitions.  Of each kind, it accepts all below number `always`, then every second, then every third, and so
     on.
     """
@@ -59,7 +59,7 @@ class Sampling:
         self._versions: dict[str, int] = {}
         self._number = 0
         self._tried: dict[str, int] = {}
-        self._turns = Turns(PARTS)
+        self._turns = RepeatFilter(PARTS)
 
     def at(self, host: str, event: str, pending: int) -> Iterator[str]:
         """Yield the `keep` of some partial power losses at a boundary with `pending` unsynced units.
@@ -87,7 +87,7 @@ class Sampling:
         return self._samples if self._times[host, event].bit_count() == 1 else 0
 
 
-class Remains:
+class CoveredStates:
     """The post-crash states that a sweep has already covered.
 
     Unless `exhaustive` is set, states that differ only in the messages sent to other hosts of the system are sampled.
@@ -95,10 +95,10 @@ class Remains:
 
     def __init__(self, *, exhaustive: bool = False) -> None:
         self._exhaustive = exhaustive
-        self._promises = Promises()
+        self._promises = AcknowledgementCounter()
         self._promised: dict[tuple[str, bytes], tuple[int, int]] = {}
         """For each host and disk state, the counts of acknowledgements and printed lines when that state was last tried."""
-        self._turns = Turns(MESSAGES)
+        self._turns = RepeatFilter(MESSAGES)
         self._seen: set[tuple[object, ...]] = set()
         self._silent: set[tuple[str, str]] = set()
         self._disks: dict[str, Contents] = {}
@@ -144,7 +144,7 @@ class Remains:
         return self._exhaustive or (keep in (KILL, "none") and self._turns.has(host, event, keep))
 
 
-class Promises:
+class AcknowledgementCounter:
     """A count of the possible acknowledgements that each host has sent.
 
     The first message to each outside host after the sender's files change counts as one, because it may confirm that data is durable.

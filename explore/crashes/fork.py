@@ -1,10 +1,11 @@
 """Fork the process at the point where runs diverge, so that their common prefix runs only once.
 
 A simulation has one thread and no outside connections.  So `fork` can copy it in the middle of a host's step, in a few milliseconds.  Each
-child writes its result to a pipe and exits without cleanup.  If the platform cannot fork or a host has started threads, `possible` returns
+child writes its result to a pipe and exits without cleanup.  If the platform cannot fork or a host has started threads, `fork_is_safe`
+returns
 False, and the caller must replay from the start.
 
-`isolated` uses a child process for another purpose: the modules that a run imports or changes never reach the parent.
+`run_in_child` uses a child process for another purpose: the modules that a run imports or changes never reach the parent.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ from types import FrameType
 from typing import NoReturn
 
 from ...sim import sqlite
-from ...sim.user_errors import told
+from ...sim.user_errors import describe_user_error
 
-__all__ = ["Branches", "ChildError", "ForkError", "isolated", "possible", "within_sqlite"]
+__all__ = ["ChildError", "ForkError", "ForkPool", "fork_is_safe", "run_in_child", "within_sqlite"]
 
 _SQLITE = os.path.dirname(sqlite.__file__)  # noqa: PTH120  # compared as text at every boundary
 
@@ -45,17 +46,17 @@ def _fork() -> int:
     try:
         return os.fork()
     except Exception as error:
-        raise ForkError(told(error)) from error
+        raise ForkError(describe_user_error(error)) from error
 
 
-def isolated(work: Callable[[Callable[[bytes], None]], None], receive: Callable[[bytes], None]) -> None:
+def run_in_child(work: Callable[[Callable[[bytes], None]], None], receive: Callable[[bytes], None]) -> None:
     """Call `work(send)` in a child process, and pass each message that it sends to `receive`.  The child dies with this process.
 
     Raises:
         ForkError: no child can be made, and `work` was not called.
         ChildError: `work` raised an exception, or the child died.
     """
-    if not possible():
+    if not fork_is_safe():
         raise ForkError("the process has threads, or the system has no fork")
     reader, writer = Pipe(duplex=False)
     with reader, writer:
@@ -67,7 +68,7 @@ def isolated(work: Callable[[Callable[[bytes], None]], None], receive: Callable[
                 work(lambda message: writer.send_bytes(b"m" + message))
                 writer.send_bytes(b".")
             except Exception as error:  # noqa: BLE001  # the parent raises it
-                writer.send_bytes(b"!" + told(error).encode(errors="replace"))
+                writer.send_bytes(b"!" + describe_user_error(error).encode(errors="replace"))
             finally:
                 os._exit(0)
         writer.close()
@@ -83,7 +84,7 @@ def isolated(work: Callable[[Callable[[bytes], None]], None], receive: Callable[
         raise ChildError(message[1:].decode())
 
 
-def possible() -> bool:
+def fork_is_safe() -> bool:
     """Return True if the process can be forked now: on Linux, with one thread, and outside SQLite, whose locks a child would never release.
     """
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
@@ -99,7 +100,7 @@ def within_sqlite() -> bool:
     return False
 
 
-class Branches:
+class ForkPool:
     """A pool of at most `limit` forked children.
 
     When a child exits, `ended` is called with its number and the bytes that it sent.  The bytes are empty if the child died.

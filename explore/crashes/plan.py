@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from ...report.crashes import Coverage
+from ...report.crashes import DiskStateCoverage
 from ...sim.disk.states import COUNTLESS
 from ...sim.record import Record
-from ..campaign.sources import Source
-from .dedupe import Remains, Sampling
-from .points import KILL, KINDS, POWER_LOSS, Crash, Outcome, Point
+from ..campaign.sources import ModuleSource
+from .dedupe import CoveredStates, Sampling
+from .points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome, Point
 
 if TYPE_CHECKING:
     from ...sim.disk.digest import Contents
     from ...sim.machine import Machine
 
-__all__ = ["Choice", "Crossed", "LazyPlan", "Plan", "Step"]
+__all__ = ["BoundaryCount", "BoundaryStep", "CrashChooser", "LazyPlan", "SweepPlan"]
 
 
-class Crossed(msgspec.Struct):
+class BoundaryCount(msgspec.Struct):
     """A kind of boundary of one host: how often it was crossed, and how many crashes there were skipped as seen before."""
 
     host: str
@@ -30,7 +30,7 @@ class Crossed(msgspec.Struct):
     skipped: int = 0
 
 
-class Step(msgspec.Struct, frozen=True):
+class BoundaryStep(msgspec.Struct, frozen=True):
     """A boundary of a run, with the lines that were logged by then and the bytes in the host's files."""
 
     point: Point
@@ -38,7 +38,7 @@ class Step(msgspec.Struct, frozen=True):
     size: int
 
     @classmethod
-    def of(cls, point: Point, machine: Machine) -> Step:
+    def of(cls, point: Point, machine: Machine) -> BoundaryStep:
         """Describe the boundary that a machine is crossing."""
         return cls(point, len(machine.world.logs), sum(machine.disk.files().values()))
 
@@ -47,7 +47,7 @@ class Step(msgspec.Struct, frozen=True):
         return f"{point.event} number {point.ordinal} of {point.host} at {point.time:.6f} s (lines: {self.lines}, bytes: {self.size})"
 
 
-class Plan(msgspec.Struct, frozen=True):
+class SweepPlan(msgspec.Struct, frozen=True):
     """The crashes of a sweep in order, and the run without a crash from which they were planned.
 
     Attributes:
@@ -62,16 +62,16 @@ class Plan(msgspec.Struct, frozen=True):
     """
 
     crashes: tuple[Crash, ...]
-    boundaries: tuple[Crossed, ...]
+    boundaries: tuple[BoundaryCount, ...]
     record: Any = None
-    steps: tuple[Step, ...] = ()
+    steps: tuple[BoundaryStep, ...] = ()
     patient: frozenset[int] = frozenset()
-    coverage: Coverage = msgspec.field(default_factory=Coverage)
-    outcome: Outcome = Outcome(0, (), 0, "unknown")
-    sources: dict[str, Source] = {}
+    coverage: DiskStateCoverage = msgspec.field(default_factory=DiskStateCoverage)
+    outcome: CrashOutcome = CrashOutcome(0, (), 0, "unknown")
+    sources: dict[str, ModuleSource] = {}
 
 
-class LazyPlan(Plan, frozen=True):
+class LazyPlan(SweepPlan, frozen=True):
     """A plan that another process has made.  A record cannot be sent between processes, so `rerun` repeats the run to get one."""
 
     rerun: Any = None
@@ -83,16 +83,16 @@ class LazyPlan(Plan, frozen=True):
         return record
 
 
-class Choice:
+class CrashChooser:
     """Choose the crashes to try at each boundary.  The choice is a pure function of the boundaries so far."""
 
     def __init__(self, states: int, samples: int, *, together: bool, exhaustive: bool, script: bool, kinds: Sequence[str] = KINDS) -> None:
-        self.coverage = Coverage()
+        self.coverage = DiskStateCoverage()
         self._wanted = kinds
         self._states = states
         self._sampling = Sampling(samples, everywhere=script)
         self._together = together
-        self._remains = Remains(exhaustive=exhaustive)
+        self._remains = CoveredStates(exhaustive=exhaustive)
         self._kinds: set[tuple[str, str, str]] = set()
 
     def at(self, point: Point, machine: Machine) -> tuple[list[Crash], int]:

@@ -9,7 +9,7 @@ from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE
 from ...sim.schedule import Boundary, Inject
 
-__all__ = ["KILL", "KINDS", "POWER_LOSS", "Crash", "Outcome", "Point", "injected"]
+__all__ = ["KILL", "KINDS", "POWER_LOSS", "Crash", "CrashOutcome", "Point", "crash_action"]
 
 KILL = "kill"
 """The value of `Crash.keep` for a process kill, in which the disk loses nothing."""
@@ -48,13 +48,13 @@ class Crash(msgspec.Struct, frozen=True):
         return PowerLoss(target=target, keep=self.keep, duration=AT_ONCE)
 
 
-def injected(crash: Crash) -> Inject:
+def crash_action(crash: Crash) -> Inject:
     """Return the crash as a schedule action.  It is armed at time 0, so that its ordinal matches the point's."""
     point = crash.point
     return Inject(0.0, crash.fault, Boundary(point.host, point.event, point.ordinal))
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class CrashOutcome(msgspec.Struct, frozen=True):
     """The result of a run with one crash, or with a second crash during recovery.
 
     Attributes:

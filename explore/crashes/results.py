@@ -11,14 +11,14 @@ from pathlib import Path
 
 import msgspec
 
-from ...properties._support.atomic_write import write_whole
+from ...properties._support.atomic_write import write_atomically
 from ...report.crashes import Row
-from ..campaign.sources import LocalSources, Source
-from .points import KILL, KINDS, Crash, Outcome
+from ..campaign.sources import LocalSources, ModuleSource
+from .points import KILL, KINDS, Crash, CrashOutcome
 from .reasons import reason_pattern
-from .sweep import Crossed
+from .sweep import BoundaryCount
 
-__all__ = ["DETAILED", "FORMAT", "Kept", "KeptError", "Tally", "Violation", "keep", "kept"]
+__all__ = ["DETAILED", "FORMAT", "SweepState", "SweepStateError", "SweepTally", "SweepViolation", "load_sweep_state", "save_sweep_state"]
 
 FORMAT = "killpoint.crashes/2"
 
@@ -26,11 +26,11 @@ DETAILED = 5
 """The most reasons of one property and kind that are saved and shrunk.  Shrinking one may take a minute."""
 
 
-class KeptError(ValueError):
+class SweepStateError(ValueError):
     """The saved state of a sweep is missing, damaged, or belongs to another sweep."""
 
 
-class Violation(msgspec.Struct):
+class SweepViolation(msgspec.Struct):
     """The failures with one property, kind of evidence and reason pattern: their count, and the crashes of the first."""
 
     property: str
@@ -42,7 +42,7 @@ class Violation(msgspec.Struct):
     place: str = ""
 
 
-class Tally(msgspec.Struct):
+class SweepTally(msgspec.Struct):
     """The results of a sweep so far.  `next` is the number of the first of the `total` crashes that has no outcome yet.
 
     `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
@@ -53,12 +53,12 @@ class Tally(msgspec.Struct):
     next: int = 0
     left_out: int = 0
     rows: list[Row] = []
-    violations: list[Violation] = []
+    violations: list[SweepViolation] = []
     unreached: str = ""
     undecided: str = ""
-    sources: dict[str, Source] = {}
+    sources: dict[str, ModuleSource] = {}
 
-    def expect(self, boundaries: Iterable[Crossed], total: int, left_out: int = 0) -> None:
+    def expect(self, boundaries: Iterable[BoundaryCount], total: int, left_out: int = 0) -> None:
         """Record the plan: its boundaries, the number of crashes to run, and the number that the user's limit excludes.
 
         Raises:
@@ -66,13 +66,13 @@ class Tally(msgspec.Struct):
         """
         if self.next and self.total != total:
             had = f"the interrupted sweep had {self.total:,} crashes, and this one has {total:,}"
-            raise KeptError(f"{had}: leave out --resume to start over")
+            raise SweepStateError(f"{had}: leave out --resume to start over")
         self.total, self.left_out = total, left_out
         for boundary in boundaries:
             row = self._row(boundary.host, boundary.event)
             row.crossed, row.skipped = boundary.crossed, boundary.skipped
 
-    def add(self, outcomes: Sequence[Outcome], source: str = "") -> list[Violation]:
+    def add(self, outcomes: Sequence[CrashOutcome], source: str = "") -> list[SweepViolation]:
         """Count the outcomes of the next crash, and return the new violations.  `source` is the text of a plain script."""
         new = []
         for outcome in outcomes:
@@ -97,14 +97,16 @@ class Tally(msgspec.Struct):
                 alike = (v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind))
                 found = next((v for v in alike if reason_pattern(v.reason, v.place, source) == pattern), None)
                 if found is None:
-                    found = Violation(outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls, place=outcome.place)
+                    found = SweepViolation(
+                        outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls, place=outcome.place
+                    )
                     self.violations.append(found)
                     new.append(found)
                 found.count += 1
         self.next += 1
         return new
 
-    def detailed(self) -> list[Violation]:
+    def detailed(self) -> list[SweepViolation]:
         """Return the violations that get a full report: the first `DETAILED` of each property and kind."""
         seen: Counter[tuple[str, str]] = Counter()
         chosen = []
@@ -127,38 +129,40 @@ class Tally(msgspec.Struct):
         return sum(row.crashes for row in self.rows)
 
 
-class Kept(msgspec.Struct):
+class SweepState(msgspec.Struct):
     """The content of a sweep's state file.  `asked` holds all the options that the outcomes depend on."""
 
     format: str
     asked: dict[str, str | int | bool | None]
-    tally: Tally
+    tally: SweepTally
 
 
-def keep(path: Path, asked: dict[str, str | int | bool | None], tally: Tally) -> None:
+def save_sweep_state(path: Path, asked: dict[str, str | int | bool | None], tally: SweepTally) -> None:
     """Write the state of a sweep atomically.
 
     Raises:
         OSError: The file cannot be written.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
-    write_whole(path, [msgspec.json.encode(Kept(FORMAT, asked, tally)) + b"\n"])
+    write_atomically(path, [msgspec.json.encode(SweepState(FORMAT, asked, tally)) + b"\n"])
 
 
-def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
+def load_sweep_state(path: Path, asked: dict[str, str | int | bool | None]) -> SweepTally:
     """Read the saved state of a sweep with the options `asked`.
 
     Raises:
         KeptError: The file is missing or damaged, or was saved with other options or other code.
     """
     try:
-        found = msgspec.json.decode(path.read_bytes(), type=Kept)
+        found = msgspec.json.decode(path.read_bytes(), type=SweepState)
     except OSError as error:
-        raise KeptError(f"there is no sweep to resume: {path} cannot be read ({error.strerror})") from None
+        raise SweepStateError(f"there is no sweep to resume: {path} cannot be read ({error.strerror})") from None
     except msgspec.DecodeError as error:
-        raise KeptError(f"{path} does not hold the state of an interrupted `killpoint crashes`: {error}") from None
+        raise SweepStateError(f"{path} does not hold the state of an interrupted `killpoint crashes`: {error}") from None
     if found.format != FORMAT:
-        raise KeptError(f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to start over")
+        raise SweepStateError(
+            f"{path} has the format {found.format!r}, and this version reads {FORMAT!r}: leave out --resume to start over"
+        )
     found.asked.setdefault("exhaustive", True)  # older sweeps were always exhaustive
     if "kinds" in asked:
         found.asked.setdefault("kinds", ",".join(KINDS))  # older sweeps tried all kinds
@@ -169,8 +173,8 @@ def kept(path: Path, asked: dict[str, str | int | bool | None]) -> Tally:
             what = (
                 "the scenario's code has changed since" if name == "code" else f"{name} was {found.asked.get(name)!r} then, not {value!r}"
             )
-            raise KeptError(f"{path} belongs to another sweep: {what}.  Leave out --resume to start over")
+            raise SweepStateError(f"{path} belongs to another sweep: {what}.  Leave out --resume to start over")
     changed = LocalSources().first_difference(found.tally.sources)
     if changed is not None:
-        raise KeptError(f"{path} belongs to another sweep: {changed} has changed since.  Leave out --resume to start over")
+        raise SweepStateError(f"{path} belongs to another sweep: {changed} has changed since.  Leave out --resume to start over")
     return found.tally

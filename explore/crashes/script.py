@@ -22,14 +22,14 @@ import msgspec
 from ...properties.history import Event, Observe
 from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
-from ...sim.frames import authored
+from ...sim.frames import innermost_user_frame
 from ...sim.scenario import Scenario
 from .imports import script_imports
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
 
-__all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "scripted"]
+__all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "load_script"]
 
 ENDED = "ended"
 """The kill point that the host reaches after `main` returns."""
@@ -38,7 +38,7 @@ FUNCTIONS = ("main", "check")
 """The names of a script's two functions, unless its reference gives others."""
 
 
-class Check(msgspec.Struct, frozen=True):
+class ScriptCheck(msgspec.Struct, frozen=True):
     """The property that reports the result of the script's `check` function after each restart.
 
     The kind of evidence is the name of the exception that `check` raised, or `reason` if it returned a reason.
@@ -83,7 +83,7 @@ class Script(Scenario):
     calm = 1.0
     killpoints = (ENDED,)
     faults = faults.kills() | faults.power_losses()
-    properties: tuple[Property, ...] = (Check(),)
+    properties: tuple[Property, ...] = (ScriptCheck(),)
 
     def __init__(self) -> None:
         self.printed: tuple[str, ...] | None = None
@@ -108,7 +108,7 @@ def _functions(path: Path) -> set[str]:
     return {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 
 
-def scripted(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
+def load_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
     """Return the scenario class for a script.  The class is cached until the file's content changes."""
     return _scripted(str(path), Path(path).read_text(encoding="utf-8"), functions)
 
@@ -149,7 +149,7 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
             check = begin()[functions[1]]
             reason = await _call_and_await(check, *([list(scenario.printed)] if inspect.signature(check).parameters else []))
         except Exception as error:  # noqa: BLE001  # `check` may report a failure with any exception
-            frame = authored(error)
+            frame = innermost_user_frame(error)
             where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
             message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
             host.observe(check=(type(error).__name__, message, where))

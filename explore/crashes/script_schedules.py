@@ -15,11 +15,11 @@ import msgspec
 from ...sim.clock import UPTIME
 from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Boundary, Inject, Schedule
-from .baseline import Trunk
+from .baseline import BaselineRun
 from .points import Point
 from .script import ENDED, Script
 
@@ -44,7 +44,7 @@ def _boundaries(script: type[Scenario]) -> list[Point]:
         def note(point: Point, _: Machine) -> None:
             points.append(point)
 
-        trunk = Trunk.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)
+        trunk = BaselineRun.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)
         try:
             trunk.follow((), frozenset(script.hosts), note)
             trunk.linger()
@@ -83,5 +83,5 @@ def draw_schedule(script: type[Scenario], seed: int, number: int, budget: str | 
 
 
 def _draw_fault(script: type[Scenario], random: Random) -> Fault:
-    fault = drawn(random.choice(script.faults), random, script.cast())
+    fault = draw_from_mix(random.choice(script.faults), random, script.cast())
     return msgspec.structs.replace(fault, duration=AT_ONCE) if isinstance(fault, Kill | PowerLoss) else fault

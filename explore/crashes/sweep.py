@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
-from ...properties._support.gc_control import settled
+from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...sim.interpose.patching import rebind_imported_names
 from ...sim.record import Record
@@ -26,19 +26,19 @@ from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import run
-from ...sim.user_errors import AuthorError, told
+from ...sim.user_errors import AuthorError, describe_user_error
 from ..campaign.sources import LoadedSources
-from .baseline import Trunk
-from .fork import Branches, ChildError, ForkError, isolated, possible
-from .plan import Choice, Crossed, LazyPlan, Plan, Step
-from .points import KINDS, Crash, Outcome, Point, injected
+from .baseline import BaselineRun
+from .fork import ChildError, ForkError, ForkPool, fork_is_safe, run_in_child
+from .plan import BoundaryCount, BoundaryStep, CrashChooser, LazyPlan, SweepPlan
+from .points import KINDS, Crash, CrashOutcome, Point, crash_action
 from .reasons import place_of
 from .script import Script
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["Crossed", "Plan", "Survey", "judged", "schedule_with", "state_limit", "thinned"]
+__all__ = ["BoundaryCount", "CrashSweep", "SweepPlan", "make_crash_outcome", "sample_crashes", "schedule_with", "state_limit"]
 
 STATES, SCRIPT_STATES = 8, 256
 """The default limit of disk states at one boundary, for scenarios and for plain scripts.  A crash of a script costs much less."""
@@ -52,7 +52,7 @@ def state_limit(scenario: type[Scenario], given: int | None) -> int:
     return given if given is not None else SCRIPT_STATES if issubclass(scenario, Script) else STATES
 
 
-def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
+def sample_crashes(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
     """Return the indexes of at most `most` crashes, shared equally among the groups by host, event and kind of crash.
 
     A small group is taken whole.  A large group is sampled at even intervals.
@@ -71,10 +71,10 @@ def thinned(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
 
 def schedule_with(workload: Schedule, crashes: Sequence[Crash], calls: int) -> Schedule:
     """Return the schedule with these crashes and the first `calls` calls of the workload."""
-    return workload.replace(actions=(*map(injected, crashes), *workload.actions[:calls]))
+    return workload.replace(actions=(*map(crash_action, crashes), *workload.actions[:calls]))
 
 
-class Survey:
+class CrashSweep:
     """The crash sweep of one workload.
 
     Args:
@@ -105,13 +105,13 @@ class Survey:
         self._again = again
         script = issubclass(scenario, Script)
         limit = state_limit(scenario, states)
-        self._choice = partial(Choice, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
+        self._choice = partial(CrashChooser, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
         self._calls: Sequence[Action] = workload.actions
-        self._plan: Plan | None = None
+        self._plan: SweepPlan | None = None
 
     # -- planning ---------------------------------------------------------------------------------
 
-    def plan(self, sources: LoadedSources | None = None) -> Plan:
+    def plan(self, sources: LoadedSources | None = None) -> SweepPlan:
         """Run the workload without a crash, and return the plan.  Later calls return the same plan.
 
         With `sources`, the plan lists the modules that the run has loaded.
@@ -123,8 +123,8 @@ class Survey:
             rebind_imported_names()
             received: list[bytes] = []
             try:
-                isolated(lambda send: send(_encode(self._count(sources))), received.append)
-                plan = msgspec.msgpack.decode(received[0], type=Plan)
+                run_in_child(lambda send: send(_encode(self._count(sources))), received.append)
+                plan = msgspec.msgpack.decode(received[0], type=SweepPlan)
             except ForkError:
                 plan = self._count(sources)
             except ChildError as error:
@@ -132,33 +132,33 @@ class Survey:
             self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
         return self._plan
 
-    def _count(self, sources: LoadedSources | None) -> Plan:
+    def _count(self, sources: LoadedSources | None) -> SweepPlan:
         crashes: list[Crash] = []
-        steps: list[Step] = []
-        rows: dict[tuple[str, str], Crossed] = {}
+        steps: list[BoundaryStep] = []
+        rows: dict[tuple[str, str], BoundaryCount] = {}
         choice = self._choice()
 
         def note(point: Point, machine: Machine) -> None:
-            steps.append(Step.of(point, machine))
-            row = rows.setdefault((point.host, point.event), Crossed(point.host, point.event))
+            steps.append(BoundaryStep.of(point, machine))
+            row = rows.setdefault((point.host, point.event), BoundaryCount(point.host, point.event))
             row.crossed += 1
             fresh, skipped = choice.at(point, machine)
             crashes.extend(fresh)
             row.skipped += skipped
 
-        trunk = Trunk.of(self.workload, self._scenario)
+        trunk = BaselineRun.of(self.workload, self._scenario)
         try:
             trunk.follow(self._calls, _crashable_hosts(trunk), note)
-            outcome = judged(0, (), len(self._calls), trunk.finish())
+            outcome = make_crash_outcome(0, (), len(self._calls), trunk.finish())
         finally:
             trunk.close()
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
         loaded = {} if sources is None else sources.update()
-        return Plan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
+        return SweepPlan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
 
     # -- running ----------------------------------------------------------------------------------
 
-    def carry_out(self, tell: Callable[[Sequence[Outcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
+    def carry_out(self, tell: Callable[[Sequence[CrashOutcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
         """Run the crashes with these rising numbers, `jobs` at once.  Call `tell` with the outcomes of each, in order.
 
         Every number gets an outcome.  This switches the watchdog off, because a process with threads cannot be forked.
@@ -167,17 +167,17 @@ class Survey:
         plan = self.plan()
         order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
-        with settled():
+        with gc_frozen():
             with suppress(ForkError, ChildError):  # the replays make up for the missing outcomes, and meet the same error
-                isolated(partial(self._fork_crashes, plan, numbers, jobs), lambda data: order.add(_decode(data)))
+                run_in_child(partial(self._fork_crashes, plan, numbers, jobs), lambda data: order.add(_decode(data)))
             self._replay_missing(plan, order, jobs)
 
-    def _fork_crashes(self, plan: Plan, numbers: Sequence[int], jobs: int, send: Callable[[bytes], None]) -> None:
+    def _fork_crashes(self, plan: SweepPlan, numbers: Sequence[int], jobs: int, send: Callable[[bytes], None]) -> None:
         """Run the workload, and fork a child for each crash.  Send the outcomes of each child when it ends."""
         wanted: dict[Point, list[int]] = {}
         for number in numbers:
             wanted.setdefault(plan.crashes[number].point, []).append(number)
-        branches = Branches(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
+        branches = ForkPool(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
         recovery = _Recovery(branches, self._choice())
         route = _PlanMatcher(plan)
 
@@ -194,25 +194,25 @@ class Survey:
                     return plan.crashes[number]
             return None
 
-        trunk = Trunk.of(self.workload, self._scenario)
+        trunk = BaselineRun.of(self.workload, self._scenario)
         trunk.again = self._again
         try:
             trunk.follow(self._calls, _crashable_hosts(trunk), ask)
             trunk.calm()
         except BaseException as error:
             if branches.here:
-                recovery.end(Outcome(recovery.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
+                recovery.end(CrashOutcome(recovery.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
             raise
         if branches.here:
             recovery.end(_conclude(recovery.number, trunk))
         branches.wait()
 
-    def _replay_missing(self, plan: Plan, order: _ReorderBuffer, jobs: int) -> None:
+    def _replay_missing(self, plan: SweepPlan, order: _ReorderBuffer, jobs: int) -> None:
         """Replay from the start every run that has no outcome yet, each in a child process if possible."""
         queue = deque(order.missing())
-        running: dict[int, Outcome] = {}
+        running: dict[int, CrashOutcome] = {}
 
-        def finish(outcomes: Sequence[Outcome]) -> None:
+        def finish(outcomes: Sequence[CrashOutcome]) -> None:
             order.add(outcomes)
             queue.extendleft(reversed(outcomes[1:]))  # second crashes, which the replay has only listed
 
@@ -220,7 +220,7 @@ class Survey:
             wanted = running.pop(ticket)
             finish(_decode(data) if data else [_died(wanted.number, wanted.crashes)])
 
-        branches = Branches(jobs, hear)
+        branches = ForkPool(jobs, hear)
         ticket = 0
         try:
             while queue:
@@ -238,13 +238,13 @@ class Survey:
         finally:
             branches.close()
 
-    def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[Outcome]:
+    def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[CrashOutcome]:
         """Run one crash from the start in this process, then each second crash after it.  Return their outcomes."""
         replay = partial(self._replay, self.plan(), number, patient=patient)
         first, *seconds = replay((crash,))
         return [first, *(replay(second.crashes)[0] for second in seconds)]
 
-    def _replay(self, plan: Plan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[Outcome]:
+    def _replay(self, plan: SweepPlan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[CrashOutcome]:
         """Run the workload with these crashes.  Return the outcome, and a placeholder for each second crash that could follow."""
         recovery = _Recovery(None, self._choice())
         route = _PlanMatcher(plan)
@@ -260,17 +260,17 @@ class Survey:
                 recovery.second(point, machine)
             return None
 
-        trunk = Trunk.of(self.workload, self._scenario)
+        trunk = BaselineRun.of(self.workload, self._scenario)
         trunk.again, trunk.patient = self._again, patient
         try:
             trunk.follow(self._calls, _crashable_hosts(trunk), ask)
             trunk.calm()
             if len(trunk.crashes) < len(crashes):
                 cause = "the recovery took another course in a second run" if trunk.crashes else route.departure()
-                return [Outcome(number, crashes, trunk.calls, Status.UNKNOWN.value, reason=cause, reached=False)]
+                return [CrashOutcome(number, crashes, trunk.calls, Status.UNKNOWN.value, reason=cause, reached=False)]
             return [_conclude(number, trunk), *recovery.outcomes()]
         except Exception as error:  # noqa: BLE001  # the caller runs it again, and reports the error
-            return [Outcome(number, crashes, trunk.calls, error=told(error))]
+            return [CrashOutcome(number, crashes, trunk.calls, error=describe_user_error(error))]
         finally:
             trunk.close()
 
@@ -278,14 +278,14 @@ class Survey:
 class _PlanMatcher:
     """Compare a run with the plan, boundary by boundary."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: SweepPlan) -> None:
         self._steps = iter(plan.steps)
         self._departure = ""
 
     def follows(self, point: Point, machine: Machine) -> bool:
         """Return True if the run has matched the plan up to and including this boundary."""
         if not self._departure:
-            expected, found = next(self._steps, None), Step.of(point, machine)
+            expected, found = next(self._steps, None), BoundaryStep.of(point, machine)
             if expected != found:
                 self._departure = f"the first run reached {expected or 'its end'}, where a second run reached {found}"
         return not self._departure
@@ -298,12 +298,12 @@ class _PlanMatcher:
 class _Recovery:
     """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if it has `branches`."""
 
-    def __init__(self, branches: Branches | None, choice: Choice) -> None:
+    def __init__(self, branches: ForkPool | None, choice: CrashChooser) -> None:
         self.number = 0
         self._branches = branches
         self._choice = choice
         self._first: tuple[Crash, ...] = ()
-        self._outcomes: list[Outcome] = []
+        self._outcomes: list[CrashOutcome] = []
         self._host = ""
         self._incarnation = 0
         self._sent = self._over = False
@@ -318,7 +318,7 @@ class _Recovery:
     def second(self, point: Point, machine: Machine) -> Crash | None:
         """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
         for crash in self._choice.at(point, machine)[0] if self.recovers(point, machine) else ():
-            self._outcomes.append(Outcome(self.number, (*self._first, crash), 0, error=_REPLAY))
+            self._outcomes.append(CrashOutcome(self.number, (*self._first, crash), 0, error=_REPLAY))
             if self._branches is not None and _try_fork(self._branches, len(self._outcomes) - 1):
                 self._outcomes.clear()
                 return crash
@@ -327,13 +327,13 @@ class _Recovery:
     def _hear(self, place: int, data: bytes) -> None:
         self._outcomes[place] = _decode(data)[0] if data else _died(self.number, self._outcomes[place].crashes)
 
-    def outcomes(self) -> list[Outcome]:
+    def outcomes(self) -> list[CrashOutcome]:
         """Wait for the children.  Return the outcome of each second crash, or a placeholder if it had no child."""
         if self._branches is not None:
             self._branches.wait()
         return self._outcomes
 
-    def end(self, outcome: Outcome) -> NoReturn:
+    def end(self, outcome: CrashOutcome) -> NoReturn:
         """In a child: send its outcome and those of its second crashes, and exit."""
         assert self._branches is not None, "only a child has a parent to send to"
         self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
@@ -355,59 +355,59 @@ class _Recovery:
 class _ReorderBuffer:
     """Collect outcomes as they come, and pass on those of each crash in the order of the numbers."""
 
-    def __init__(self, plan: Plan, numbers: Sequence[int], tell: Callable[[Sequence[Outcome]], object]) -> None:
+    def __init__(self, plan: SweepPlan, numbers: Sequence[int], tell: Callable[[Sequence[CrashOutcome]], object]) -> None:
         self._numbers = deque(numbers)
         self._tell = tell
-        self._held: dict[int, dict[tuple[Crash, ...], Outcome]] = {}
+        self._held: dict[int, dict[tuple[Crash, ...], CrashOutcome]] = {}
         for number in numbers:
             crashes = (plan.crashes[number],)
-            self._held[number] = {crashes: Outcome(number, crashes, 0, error=_REPLAY)}
+            self._held[number] = {crashes: CrashOutcome(number, crashes, 0, error=_REPLAY)}
 
-    def add(self, outcomes: Sequence[Outcome]) -> None:
+    def add(self, outcomes: Sequence[CrashOutcome]) -> None:
         """Enter outcomes, each in place of its placeholder."""
         for outcome in outcomes:
             self._held[outcome.number][outcome.crashes] = outcome
         while self._numbers and all(outcome.error != _REPLAY for outcome in self._held[self._numbers[0]].values()):
             self._tell(list(self._held.pop(self._numbers.popleft()).values()))
 
-    def missing(self) -> list[Outcome]:
+    def missing(self) -> list[CrashOutcome]:
         """Return the placeholders that are left."""
         return [outcome for outcomes in self._held.values() for outcome in outcomes.values() if outcome.error == _REPLAY]
 
 
-_decode = msgspec.msgpack.Decoder(list[Outcome]).decode
+_decode = msgspec.msgpack.Decoder(list[CrashOutcome]).decode
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def _try_fork(branches: Branches, number: int) -> bool | None:
+def _try_fork(branches: ForkPool, number: int) -> bool | None:
     """Fork.  Return True in the child, False in the parent, and None if the process cannot be forked now."""
     try:
-        return branches.split(number) if possible() else None
+        return branches.split(number) if fork_is_safe() else None
     except ForkError:
         return None
 
 
-def _died(number: int, crashes: tuple[Crash, ...]) -> Outcome:
-    return Outcome(number, crashes, 0, error="its process ended before it had an outcome")
+def _died(number: int, crashes: tuple[Crash, ...]) -> CrashOutcome:
+    return CrashOutcome(number, crashes, 0, error="its process ended before it had an outcome")
 
 
-def _crashable_hosts(trunk: Trunk) -> frozenset[str]:
+def _crashable_hosts(trunk: BaselineRun) -> frozenset[str]:
     """Return the hosts that can crash: those of the system, and outsiders, which may have files too."""
     return frozenset(name for name, machine in trunk.world.machines.items() if machine.role in ("system", "outsider"))
 
 
-def _conclude(number: int, trunk: Trunk) -> Outcome:
+def _conclude(number: int, trunk: BaselineRun) -> CrashOutcome:
     """Finish a run that has crashed, and return its outcome."""
     try:
-        outcome = judged(number, trunk.crashes, trunk.calls, trunk.conclude())
+        outcome = make_crash_outcome(number, trunk.crashes, trunk.calls, trunk.conclude())
         return outcome if trunk.patient else msgspec.structs.replace(outcome, digest="")
     except Exception as error:  # noqa: BLE001  # of a property; the caller runs it again, and reports the error
-        return Outcome(number, tuple(trunk.crashes), trunk.calls, error=told(error))
+        return CrashOutcome(number, tuple(trunk.crashes), trunk.calls, error=describe_user_error(error))
 
 
-def judged(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> Outcome:
+def make_crash_outcome(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> CrashOutcome:
     """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
-    outcome = partial(Outcome, number, tuple(crashes), calls, digest=record.digest)
+    outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest)
     if record.failure is not None:
         return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason, place=place_of(record.failure))
     if sum(strike.struck for strike in record.strikes) < len(crashes):

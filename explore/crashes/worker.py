@@ -11,22 +11,22 @@ import msgspec
 
 from ...properties.history import Value
 from ...properties.verdict import Status
-from ...report.crashes import Coverage
+from ...report.crashes import DiskStateCoverage
 from ...sim.runtime.watchdog import watchdog
 from ...sim.schedule import Schedule
 from ...sim.session import run
-from ...sim.user_errors import AuthorError, told
-from ..campaign.sources import LoadedSources, Source
+from ...sim.user_errors import AuthorError, describe_user_error
+from ..campaign.sources import LoadedSources, ModuleSource
 from ..catalog import find_scenario
 from ..finding import encode_run
-from .points import KINDS, Crash, Outcome
-from .sweep import Crossed, Survey, judged, schedule_with, thinned
+from .points import KINDS, Crash, CrashOutcome
+from .sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
 from .workload import workload
 
-__all__ = ["Asked", "Begun", "Broken", "Ended", "Told", "decode", "rerun", "serve"]
+__all__ = ["CrashFinished", "SweepFailed", "SweepFinished", "SweepRequest", "SweepStarted", "decode", "rerun", "serve"]
 
 
-class Asked(msgspec.Struct, frozen=True):
+class SweepRequest(msgspec.Struct, frozen=True):
     """The parameters of a sweep.  All fields except `first` and `jobs` affect the outcomes."""
 
     scenario: str
@@ -50,47 +50,47 @@ class Asked(msgspec.Struct, frozen=True):
     kinds: str = ",".join(KINDS)
 
 
-class Begun(msgspec.Struct, frozen=True, tag="begun"):
+class SweepStarted(msgspec.Struct, frozen=True, tag="begun"):
     """The worker's first message: the plan of the sweep, and the verdict of the run without a crash.
 
     `crashes` is the number of crashes to run, and `left_out` the number that `most` excludes.  `outcome` has the details of the verdict,
     and `sources` lists the modules that the run loaded.
     """
 
-    boundaries: tuple[Crossed, ...]
+    boundaries: tuple[BoundaryCount, ...]
     crashes: int
     left_out: int
     verdict: Status
-    outcome: Outcome = Outcome(0, (), 0)
-    coverage: Coverage = msgspec.field(default_factory=Coverage)
-    sources: dict[str, Source] = {}
+    outcome: CrashOutcome = CrashOutcome(0, (), 0)
+    coverage: DiskStateCoverage = msgspec.field(default_factory=DiskStateCoverage)
+    sources: dict[str, ModuleSource] = {}
 
 
-class Told(msgspec.Struct, frozen=True, tag="told"):
+class CrashFinished(msgspec.Struct, frozen=True, tag="told"):
     """A message with all outcomes of the next crash.  When `rerun` sends a failure, `schedule` is the content of its replay file."""
 
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[CrashOutcome, ...]
     schedule: str = ""
 
 
-class Ended(msgspec.Struct, frozen=True, tag="ended"):
+class SweepFinished(msgspec.Struct, frozen=True, tag="ended"):
     """The message that the sweep has finished."""
 
 
-class Broken(msgspec.Struct, frozen=True, tag="broken"):
+class SweepFailed(msgspec.Struct, frozen=True, tag="broken"):
     """The message that an error aborted the sweep."""
 
     why: str
 
 
-Message: TypeAlias = Begun | Told | Ended | Broken
+Message: TypeAlias = SweepStarted | CrashFinished | SweepFinished | SweepFailed
 
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 decode = _decoder.decode
 """Decode one message from `serve`."""
 
 
-def serve(connection: Connection, asked: Asked) -> None:
+def serve(connection: Connection, asked: SweepRequest) -> None:
     """Run a sweep and send its messages over `connection`.  Exit the process if a message cannot be sent."""
 
     def send(message: Message) -> None:
@@ -99,8 +99,8 @@ def serve(connection: Connection, asked: Asked) -> None:
         except OSError:
             os._exit(1)
 
-    def send_outcomes(outcomes: Sequence[Outcome]) -> None:
-        send(Told(tuple(outcomes)))
+    def send_outcomes(outcomes: Sequence[CrashOutcome]) -> None:
+        send(CrashFinished(tuple(outcomes)))
 
     watchdog.limit = 0.0  # start no watchdog thread, which would prevent forking
     try:
@@ -118,14 +118,18 @@ def serve(connection: Connection, asked: Asked) -> None:
             persistence=asked.persistence,
         )
         options = {name: getattr(asked, name) for name in ("states", "samples", "again", "together", "exhaustive")}
-        survey = Survey(scenario, schedule, kinds=asked.kinds.split(","), **options)
+        survey = CrashSweep(scenario, schedule, kinds=asked.kinds.split(","), **options)
         plan = survey.plan(sources)
-        numbers = thinned(plan.crashes, asked.most)
+        numbers = sample_crashes(plan.crashes, asked.most)
         verdict = Status(plan.outcome.verdict)
-        send(Begun(plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), verdict, plan.outcome, plan.coverage, plan.sources))
+        send(
+            SweepStarted(
+                plan.boundaries, len(numbers), len(plan.crashes) - len(numbers), verdict, plan.outcome, plan.coverage, plan.sources
+            )
+        )
         if verdict is not Status.INVALID:
             survey.carry_out(send_outcomes, numbers[asked.first :], jobs=asked.jobs)
-        send(Ended())
+        send(SweepFinished())
     except Exception as error:  # noqa: BLE001  # user code may raise anything, and the parent reports it
         send(_broken(error))
 
@@ -136,11 +140,13 @@ def rerun(connection: Connection, workload: Schedule, number: int, crashes: Sequ
     try:
         scenario = find_scenario(workload.scenario)
         record = run(schedule_with(workload, crashes, calls), scenario)
-        message = Told((judged(number, crashes, calls, record),), "" if record.failure is None else encode_run(record, scenario))
+        message = CrashFinished(
+            (make_crash_outcome(number, crashes, calls, record),), "" if record.failure is None else encode_run(record, scenario)
+        )
     except Exception as error:  # noqa: BLE001  # of the scenario; the caller reports it
         message = _broken(error)
     connection.send_bytes(msgspec.msgpack.encode(message))
 
 
-def _broken(error: Exception) -> Broken:
-    return Broken(str(error) if isinstance(error, AuthorError) else told(error))
+def _broken(error: Exception) -> SweepFailed:
+    return SweepFailed(str(error) if isinstance(error, AuthorError) else describe_user_error(error))

@@ -16,8 +16,8 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Call, Noise, Schedule
 from ...sim.session import Session
-from ..generate import pooled
-from .baseline import Trunk
+from ..generate import draw_argument
+from .baseline import BaselineRun
 from .fork import within_sqlite
 from .points import Point
 
@@ -120,7 +120,7 @@ def _count_boundary_kinds(header: Schedule, scenario: type[Scenario], specs: Seq
         found.add((point.event, point.phase))
         lost = lost or within_sqlite()
 
-    trunk = Trunk.of(header, scenario)
+    trunk = BaselineRun.of(header, scenario)
     try:
         trunk.follow((), frozenset(trunk.world.system), note)
         _draw_calls(trunk, trunk.scenario.client_names(), specs, REHEARSED, Random(0))
@@ -155,7 +155,7 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
         for name, description in spec.arguments.items():
             if description is unique:
                 drawn += 1
-            arguments[name] = drawn if description is unique else pooled(random, description)
+            arguments[name] = drawn if description is unique else draw_argument(random, description)
         call = Call(time, random.choice(idle), spec.name, arguments)
         session.apply(call)
         calls.append(call)

@@ -28,14 +28,14 @@ from typing import IO, Self
 
 import msgspec
 
-from ..calibration import Crossing
+from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..finding import expected
 from ..generate import crossings
 from .confirm import foreign_environment, fresh_environment
-from .worker import Answer, Event, Request
+from .worker import Event, Request, ScheduleResult
 
-__all__ = ["DeterminismReport", "Divergence", "WorkerError", "check_determinism"]
+__all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism"]
 
 HASH_SEEDS = (1, 2)
 """The values of `PYTHONHASHSEED` for the two processes."""
@@ -47,7 +47,7 @@ CONTEXT = 3
 """The number of matching events to show before the first difference."""
 
 
-class WorkerError(RuntimeError):
+class DeterminismWorkerError(RuntimeError):
     """A worker process failed.  The message is the last line of its standard error, if it wrote any."""
 
 
@@ -110,7 +110,7 @@ class _Worker:
         try:
             self._process = self._spawn()
         except OSError as error:
-            raise WorkerError(f"{self._python or sys.executable} cannot be started: {error.strerror}") from None
+            raise DeterminismWorkerError(f"{self._python or sys.executable} cannot be started: {error.strerror}") from None
         assert self._process.stdin is not None
         try:
             self._process.stdin.write(msgspec.json.encode(self._request).decode())
@@ -138,7 +138,7 @@ class _Worker:
         self._process.stdout.close()
         self._stderr.close()
 
-    def answer(self) -> Answer | None:
+    def answer(self) -> ScheduleResult | None:
         """Read the next result, or return None if the worker has finished.
 
         Raises:
@@ -147,12 +147,12 @@ class _Worker:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if line:
-            return msgspec.json.decode(line, type=Answer)
+            return msgspec.json.decode(line, type=ScheduleResult)
         if self._process.wait() == 0:
             return None
         self._stderr.seek(0)
         lines = [text for text in self._stderr.read().splitlines() if text.strip()]
-        raise WorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and no error message")
+        raise DeterminismWorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and no error message")
 
 
 class _Conditions(msgspec.Struct, frozen=True):
@@ -173,7 +173,7 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     seed: int
     mutant: str | None
     numbers: tuple[int, ...]
-    census: tuple[Crossing, ...]
+    census: tuple[InjectionPoint, ...]
     faults: str | None
     python: Path | None
 
@@ -182,7 +182,7 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     ) -> Request:
         return Request(self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at)
 
-    def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> Answer:
+    def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
         """Run schedules in a fresh process, and return the traced result of the last one."""
         request = self.request(how.numbers, unlike=how.unlike, traced=how.numbers[-1], stack_at=stack_at)
         with _Worker(request, how.hash_seed, self.python if how.foreign else None) as worker:
@@ -225,7 +225,7 @@ def check_determinism(
     numbers = tuple(range(first, first + schedules))
     kind = with_faults(find_scenario(scenario), faults)
     parameters = _CheckParameters(scenario, seed, mutant, numbers, crossings(kind), faults, python)
-    answers: tuple[dict[int, Answer], dict[int, Answer]] = ({}, {})
+    answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
     differing: list[int] = []
     backwards = parameters.numbers[::-1]
     with (
@@ -250,9 +250,9 @@ def check_determinism(
     return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never)
 
 
-def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, Answer]]:
+def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, ScheduleResult]]:
     """Yield the results of several workers as they arrive, each with the index of its worker."""
-    came: queue.SimpleQueue[tuple[int, Answer | Exception | None]] = queue.SimpleQueue()
+    came: queue.SimpleQueue[tuple[int, ScheduleResult | Exception | None]] = queue.SimpleQueue()
 
     def listen(side: int) -> None:
         try:
@@ -291,7 +291,7 @@ _EARLIER = "the runs before it in the same process: something outlives a run"
 _GARBAGE = "the runs before it in the same process, or what their garbage does when it is collected: something outlives a run"
 
 
-def _diagnose(parameters: _CheckParameters, left: Answer, right: Answer) -> Divergence:
+def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: ScheduleResult) -> Divergence:
     """Find the cause of a difference by changing one factor at a time until the runs differ."""
     number = left.number
     digests = (left.digest, right.digest)
@@ -323,7 +323,9 @@ def _diagnose(parameters: _CheckParameters, left: Answer, right: Answer) -> Dive
     )
 
 
-def _with_stacks(parameters: _CheckParameters, found: Divergence, alone: Answer, reference: _Conditions, how: _Conditions) -> Divergence:
+def _with_stacks(
+    parameters: _CheckParameters, found: Divergence, alone: ScheduleResult, reference: _Conditions, how: _Conditions
+) -> Divergence:
     """Repeat both runs to capture the stacks of the first differing events.  A stack is omitted if its event does not recur."""
     if found.left is None and found.right is None:
         return found
@@ -340,7 +342,7 @@ def _up_to(numbers: Sequence[int], last: int) -> tuple[int, ...]:
     return tuple(numbers[: numbers.index(last) + 1])
 
 
-def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: Answer, right: Answer) -> Divergence:
+def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: ScheduleResult, right: ScheduleResult) -> Divergence:
     """Return a `Divergence` that describes the first difference between two traces."""
     place = 0
     for one, other in zip(left.events, right.events, strict=False):

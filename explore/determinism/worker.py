@@ -25,12 +25,12 @@ from ...sim.interpose.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.session import run
 from ...sim.trace import TraceEvent
-from ..calibration import Crossing
+from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..generate import generate
 from .leaks import Leaks
 
-__all__ = ["Answer", "Event", "Request"]
+__all__ = ["Event", "Request", "ScheduleResult"]
 
 COLLECT_EVERY = 64
 """The number of runs between two garbage collections, unless the request sets `unlike`."""
@@ -50,7 +50,7 @@ class Request(msgspec.Struct, frozen=True):
     mutant: str | None = None
     unlike: bool = False
     traced: int | None = None
-    census: tuple[Crossing, ...] = ()
+    census: tuple[InjectionPoint, ...] = ()
     faults: str | None = None
     stack_at: int | None = None
 
@@ -65,7 +65,7 @@ class Event(msgspec.Struct, frozen=True):
     detail: str
 
 
-class Answer(msgspec.Struct, frozen=True, omit_defaults=True):
+class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """The result of one schedule.
 
     `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
@@ -100,7 +100,7 @@ def main(source: TextIO, answers: TextIO) -> None:
         record = run(schedule, scenario, trace=traced, trace_to=_StackCapturingTrace(request.stack_at, stack) if traced else None)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
-        answer = Answer(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
+        answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
         if traced and leaks is not None:
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.found()))
         answers.write(msgspec.json.encode(answer).decode() + "\n")

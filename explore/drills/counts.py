@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from ...properties.history import Incident, Operation, Outcome, Value
 from ...properties.invariants.recovery import Durable, Terminal
 from ...properties.invariants.safety import NoDuplicates
-from ...properties.invariants.selectors import Selector, arguments_of, listed, results_of
+from ...properties.invariants.selectors import Selector, arguments_of, format_items, results_of
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Status, Verdict
 from ...report.drill import Counts
@@ -39,7 +39,7 @@ def count_calls(scenario: type[Scenario], record: Record, verdicts: Sequence[Ver
         stale=_stale(properties, verdicts),
         pending=_pending(properties, operations, calm),
     )
-    return counts, clean(listed(lost), 400) if lost else ""
+    return counts, clean(format_items(lost), 400) if lost else ""
 
 
 def _lost(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> list[Value] | None:

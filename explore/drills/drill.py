@@ -21,7 +21,7 @@ from ...sim.schedule import Action
 from ..catalog import find_scenario
 from .expectations import Sign, observes
 
-__all__ = ["Drill", "DrillError", "Question", "drills_of", "node_crash", "partition", "staged"]
+__all__ = ["Drill", "DrillError", "Question", "drills_of", "node_crash", "partition", "resolve_drill_scenario"]
 
 DOWN = 3.0
 """Duration of the faults of the standard drills, in seconds."""
@@ -95,7 +95,7 @@ class Drill(msgspec.Struct, frozen=True):
                 raise DrillError(f"the drill {self.name!r}: {message}")
 
 
-def staged(drill: Drill, scenario: type[Scenario]) -> type[Scenario]:
+def resolve_drill_scenario(drill: Drill, scenario: type[Scenario]) -> type[Scenario]:
     """Return the scenario class that a drill runs on: the drill's variant if it has one, otherwise `scenario`.
 
     Raises:
@@ -142,7 +142,7 @@ def drills_of(scenario: type[Scenario]) -> dict[str, Drill]:
     return {drill.name: drill for drill in (*standard, *_load_declared_drills(scenario))}
 
 
-def chosen(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]:
+def select_drills(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]:
     """Return the drills with these names, or all drills if `names` is empty.
 
     Raises:

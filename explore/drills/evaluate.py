@@ -15,9 +15,9 @@ from itertools import chain
 
 from ...properties.history import Incident, Observe, Operation, Outcome
 from ...properties.verdict import Status, Verdict
-from ...report.drill import Call as Bar
-from ...report.drill import Check, DrillReport, Lane, Moment, Stretch
-from ...report.formatting import call_text, clean, counted, duration
+from ...report.drill import DrillCall as Bar
+from ...report.drill import DrillCheck, DrillLane, DrillReport, Stretch, TimelineEntry
+from ...report.formatting import call_text, clean, duration, format_count
 from ...report.hosts import cuts, spans
 from ...report.text import action_text, strike_text
 from ...report.verdicts import verdict_lines
@@ -27,7 +27,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Inject
 from ...sim.trace import TraceEvent
 from .counts import count_calls
-from .drill import Drill, staged
+from .drill import Drill, resolve_drill_scenario
 from .expectations import Observes, Scene, Sighting
 from .plan import main_operation
 from .property_verdicts import verdicts_of
@@ -49,7 +49,7 @@ def judged(drill: Drill, record: Record, scenario: type[Scenario], *, command: s
     Raises:
         PropertyError: A property of the scenario raised an exception.
     """
-    kind = staged(drill, scenario).mutant(record.schedule.mutant).fitted(record.schedule.settings)
+    kind = resolve_drill_scenario(drill, scenario).mutant(record.schedule.mutant).fitted(record.schedule.settings)
     verdicts = verdicts_of(kind, record)
     return _Evaluation(drill, record, kind, verdicts).report(command, real=real)
 
@@ -119,13 +119,13 @@ class _Evaluation:
 
     # -- the timeline -----------------------------------------------------------------------------
 
-    def _moments(self) -> Iterator[Moment]:
+    def _moments(self) -> Iterator[TimelineEntry]:
         found = [*self._timeline()]
         yield from sorted(found, key=lambda moment: moment.time)
 
-    def _timeline(self) -> Iterator[Moment]:
+    def _timeline(self) -> Iterator[TimelineEntry]:
         if self.strike is not None and self.struck:
-            yield Moment("injected", self.strike.time, f"{self._fault()[0]}: {strike_text(self.strike)}")
+            yield TimelineEntry("injected", self.strike.time, f"{self._fault()[0]}: {strike_text(self.strike)}")
             for kind, seen in (
                 ("symptom", self._find_symptom()),
                 ("detected", self._find_detection()),
@@ -134,14 +134,14 @@ class _Evaluation:
                 ("recovered", self.recovered),
             ):
                 if seen is not None:
-                    yield Moment(kind, seen.time, clean(seen.text, 300))
+                    yield TimelineEntry(kind, seen.time, clean(seen.text, 300))
         times = {event.index: event.time for event in self.record.history}
         for verdict in self.verdicts:
             events = verdict.evidence.events if verdict.status is Status.INVALID and verdict.evidence is not None else ()
             if events and events[-1] in times:
-                yield Moment("violation", times[events[-1]], clean(f"{verdict.name} fails: {verdict.reason}", 300))
+                yield TimelineEntry("violation", times[events[-1]], clean(f"{verdict.name} fails: {verdict.reason}", 300))
         if self.calm is not None:
-            yield Moment("calm", self.calm.time, "every fault has ended, every host runs")
+            yield TimelineEntry("calm", self.calm.time, "every fault has ended, every host runs")
 
     def _calls_before_fault(self) -> list[Operation]:
         """Return the calls that completed before the fault was injected."""
@@ -225,7 +225,7 @@ class _Evaluation:
 
     # -- the checks -------------------------------------------------------------------------------
 
-    def _checks(self) -> Iterator[Check]:
+    def _checks(self) -> Iterator[DrillCheck]:
         yield self._check_steady()
         yield self._check_injected()
         if self.struck:
@@ -240,67 +240,69 @@ class _Evaluation:
         yield self._check_properties()
         for name, question in self.drill.checks.items():
             wrong = question(self.record)
-            yield Check(name, Status.VALID if wrong is None else Status.INVALID, wrong or "yes")
+            yield DrillCheck(name, Status.VALID if wrong is None else Status.INVALID, wrong or "yes")
 
-    def _check_steady(self) -> Check:
+    def _check_steady(self) -> DrillCheck:
         name = "steady before the failure"
         if not self.struck:
-            return Check(name, Status.UNKNOWN, "the fault was not injected")
+            return DrillCheck(name, Status.UNKNOWN, "the fault was not injected")
         before = self._calls_before_fault()
         if not any(one.ok for one in before):
-            return Check(name, Status.INVALID, "no call had an answer")
+            return DrillCheck(name, Status.INVALID, "no call had an answer")
         unknown = [one for one in before if one.outcome is Outcome.INFO]
         if unknown:
-            return Check(name, Status.INVALID, f"{len(unknown)} of {counted(len(before), 'call')} had no answer")
+            return DrillCheck(name, Status.INVALID, f"{len(unknown)} of {format_count(len(before), 'call')} had no answer")
         longest = max((one.completed_at or 0.0) - one.invoked_at for one in before)
-        return Check(name, Status.VALID, f"{counted(len(before), 'call')} answered, the slowest in {_format_seconds(longest)}")
+        return DrillCheck(name, Status.VALID, f"{format_count(len(before), 'call')} answered, the slowest in {_format_seconds(longest)}")
 
-    def _check_injected(self) -> Check:
+    def _check_injected(self) -> DrillCheck:
         name = "the failure strikes"
         if self.strike is None:
-            return Check(name, Status.UNKNOWN, "the run ended before the fault was due")
+            return DrillCheck(name, Status.UNKNOWN, "the run ended before the fault was due")
         if not self.struck:
-            return Check(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
-        return Check(name, Status.VALID, f"{strike_text(self.strike)}, at {_format_seconds(self.strike.time)}")
+            return DrillCheck(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
+        return DrillCheck(name, Status.VALID, f"{strike_text(self.strike)}, at {_format_seconds(self.strike.time)}")
 
-    def _check_degraded(self) -> Check:
+    def _check_degraded(self) -> DrillCheck:
         assert self.drill.sign is not None
         assert self.strike is not None
         if self.degraded is not None:
             after = _format_seconds(self.degraded.time - self.strike.time)
-            return Check(self.drill.expected, Status.VALID, f"{clean(self.degraded.text, 200)}, {after} after the failure")
-        return Check(self.drill.expected, Status.INVALID, f"not seen; instead {clean(self.drill.sign.instead(self.scene), 300)}")
+            return DrillCheck(self.drill.expected, Status.VALID, f"{clean(self.degraded.text, 200)}, {after} after the failure")
+        return DrillCheck(self.drill.expected, Status.INVALID, f"not seen; instead {clean(self.drill.sign.instead(self.scene), 300)}")
 
-    def _check_deadline(self) -> Check:
+    def _check_deadline(self) -> DrillCheck:
         assert self.strike is not None
         name = f"recovered within {duration(self.drill.within)}"
         if self.recovered is None:
-            return Check(name, Status.UNKNOWN if self.calm is None else Status.INVALID, "the system had not recovered when the run ended")
+            return DrillCheck(
+                name, Status.UNKNOWN if self.calm is None else Status.INVALID, "the system had not recovered when the run ended"
+            )
         took = self.recovered.time - self.strike.time
-        return Check(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_format_seconds(took)}")
+        return DrillCheck(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_format_seconds(took)}")
 
-    def _check_last_call(self) -> Check:
+    def _check_last_call(self) -> DrillCheck:
         """Check that the last call of the main operation succeeded.  It is made after the system should have recovered."""
         name = "a fresh request is accepted"
         until = self.calm.index if self.calm is not None else self.record.statistics.events + 1
         calls = [one for one in self.record.history.operations if one.function == self.main and one.invoked < until]
         if self.calm is None or not calls:
-            return Check(name, Status.UNKNOWN, "the run ended before the last call")
+            return DrillCheck(name, Status.UNKNOWN, "the run ended before the last call")
         last = calls[-1]
-        return Check(name, Status.VALID if last.ok else Status.INVALID, clean(last.describe(), 200))
+        return DrillCheck(name, Status.VALID if last.ok else Status.INVALID, clean(last.describe(), 200))
 
-    def _check_properties(self) -> Check:
+    def _check_properties(self) -> DrillCheck:
         failing = [verdict for verdict in self.verdicts if verdict.status is Status.INVALID]
         undecided = [verdict for verdict in self.verdicts if verdict.status is Status.UNKNOWN]
         name = "every property holds"
         for found, status in ((failing, Status.INVALID), (undecided, Status.UNKNOWN)):
             if found:
-                return Check(name, status, "; ".join(clean(f"{one.name}: {one.reason}", 300) for one in found))
-        return Check(name, Status.VALID, f"all {len(self.verdicts)}")
+                return DrillCheck(name, status, "; ".join(clean(f"{one.name}: {one.reason}", 300) for one in found))
+        return DrillCheck(name, Status.VALID, f"all {len(self.verdicts)}")
 
     # -- the picture ------------------------------------------------------------------------------
 
-    def _lanes(self) -> tuple[Lane, ...]:
+    def _lanes(self) -> tuple[DrillLane, ...]:
         events = [
             TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail)
             if isinstance(one, Incident)
@@ -317,7 +319,7 @@ class _Evaluation:
             for host in cut.inside:
                 if host in lanes:
                     lanes[host].append(Stretch(times[cut.top], times[min(cut.bottom, len(events))], "cut", "cut off"))
-        return tuple(Lane(host, tuple(_merge_stretches(stretches))) for host, stretches in lanes.items())
+        return tuple(DrillLane(host, tuple(_merge_stretches(stretches))) for host, stretches in lanes.items())
 
     def _bars(self) -> Iterator[Bar]:
         for one in self.record.history.operations:
@@ -344,10 +346,10 @@ def _label(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 120)
 
 
-def _check_zero(name: str, number: int, which: str) -> Check:
+def _check_zero(name: str, number: int, which: str) -> DrillCheck:
     if not number:
-        return Check(name, Status.VALID, "0")
-    return Check(name, Status.INVALID, f"{number}{f': {which}' if which else ''}")
+        return DrillCheck(name, Status.VALID, "0")
+    return DrillCheck(name, Status.INVALID, f"{number}{f': {which}' if which else ''}")
 
 
 def _format_seconds(seconds: float) -> str:

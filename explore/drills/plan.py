@@ -22,8 +22,8 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
-from ..generate import pooled
-from .drill import Drill, DrillError, staged
+from ..generate import draw_argument
+from .drill import Drill, DrillError, resolve_drill_scenario
 
 __all__ = ["main_operation", "planned"]
 
@@ -94,7 +94,7 @@ def planned(
     if requests < 1:
         raise DrillError(f"a drill needs at least 1 request, not {requests}")
     if drill.variant:
-        scenario, reference = staged(drill, scenario), drill.variant
+        scenario, reference = resolve_drill_scenario(drill, scenario), drill.variant
     kind = scenario.mutant(mutant)
     random = Random(keyed_integer(seed, "drill", scenario.label(), drill.name))
     load = _load(drill, kind)
@@ -160,7 +160,7 @@ def _assign_clients(times: Sequence[tuple[float, OperationSpec]], random: Random
         for name, description in spec.arguments.items():
             if description is unique:
                 number += 1
-            values[name] = number if description is unique else pooled(random, description)
+            values[name] = number if description is unique else draw_argument(random, description)
         calls.append(Call(at, f"c{client}", spec.name, values))
     return calls, clients
 

@@ -11,10 +11,10 @@ from dataclasses import replace
 from ...properties.invariants.safety import NoCrash
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
-from ...sim.monitoring import PropertyError, judged
+from ...sim.monitoring import PropertyError, check_events
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.user_errors import told
+from ...sim.user_errors import describe_user_error
 
 __all__ = ["verdicts_of"]
 
@@ -36,11 +36,11 @@ def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]
 
 def _verdict(prop: Property, record: Record) -> Verdict:
     if type(prop) is not Linearizable:
-        return judged(prop, tuple(record.history))
+        return check_events(prop, tuple(record.history))
     functions = prop.functions
     operations = [one for one in record.history.operations if functions is None or one.function in functions]
     try:
         budget = BUDGET if prop.budget is None else min(prop.budget, BUDGET)
         return replace(prop, budget=budget).judge(operations)
     except Exception as error:
-        raise PropertyError(f"the property {prop.name} failed to judge the run: {told(error)}") from error
+        raise PropertyError(f"the property {prop.name} failed to judge the run: {describe_user_error(error)}") from error

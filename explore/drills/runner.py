@@ -12,7 +12,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session
-from ...sim.user_errors import told
+from ...sim.user_errors import describe_user_error
 from .drill import Drill
 from .evaluate import judged
 
@@ -45,7 +45,7 @@ class Ended(msgspec.Struct, frozen=True):
         """The reason why the drill did not pass, or an empty string."""
         if self.report is not None:
             return self.report.reason
-        return f"crashed: {told(self.error)}" if self.error is not None else ""
+        return f"crashed: {describe_user_error(self.error)}" if self.error is not None else ""
 
 
 def conduct(

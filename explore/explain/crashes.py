@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 from ...properties.history import Incident
 from ...report.crash_report import CrashReport, CrashSite, Suggestion
-from ...report.formatting import counted
+from ...report.formatting import format_count
 from ...sim.fs.nodes import Node
 from ...sim.record import Record
 from ...sim.rerun import rerun
@@ -15,10 +15,10 @@ from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.user_errors import AuthorError
 from .files import compare
-from .observer import CrashObserver, ObservedCrash, Operation
+from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
 from .partial import partial_updates
 from .syncs import missing_syncs
-from .trials import OutOfRunsError, Trials
+from .trials import CrashTrials, OutOfRunsError
 
 __all__ = ["explain_crashes"]
 
@@ -47,7 +47,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
         if not repeated:
             return CrashReport(note="The files after the crash are not shown, because a second run of the schedule differed.")
         due = time.monotonic() + LIMIT
-        found, note = _suggest(observer.crashes, Trials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
+        found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
     blamed = {suggestion.host for suggestion in found}
     crashes = [crash for crash in observer.crashes if crash.interrupted or crash.written != crash.left or crash.host in blamed]
     if not crashes:
@@ -57,7 +57,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
     return CrashReport(sites, len(crashes) - len(shown), tuple(found), note)
 
 
-def _suggest(crashes: Sequence[ObservedCrash], trials: Trials) -> tuple[dict[Suggestion, Node | None], str]:
+def _suggest(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> tuple[dict[Suggestion, Node | None], str]:
     """Return the confirmed suggestions with their files, and the reason if the search did not finish."""
     found: dict[Suggestion, Node | None] = {}
     try:
@@ -66,7 +66,7 @@ def _suggest(crashes: Sequence[ObservedCrash], trials: Trials) -> tuple[dict[Sug
             if not found:
                 found.update(partial_updates(crash, trials))
     except OutOfRunsError:
-        return found, f"The search for a missing step stopped after {counted(trials.runs, 'run')}."
+        return found, f"The search for a missing step stopped after {format_count(trials.runs, 'run')}."
     except AuthorError as error:
         return found, f"The search for a missing step ended with an error: {error}"
     return found, ""
@@ -91,7 +91,7 @@ def _site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
     )
 
 
-def _lost(crash: ObservedCrash) -> list[Operation]:
+def _lost(crash: ObservedCrash) -> list[ObservedDiskOperation]:
     units = crash.pending.units if crash.pending else []
     lost = {(unit.source.boundary, unit.node) for place, unit in enumerate(units) if place not in crash.kept}
     return [operation for operation in crash.operations if (operation.boundary, operation.node) in lost]

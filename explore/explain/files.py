@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from ...report.crash_report import FileState
-from ...report.formatting import counted
+from ...report.crash_report import CrashedFile
+from ...report.formatting import format_count
 from ...sim.disk import DiskImage
 from ...sim.fs.nodes import SECTOR, Directory, Inode, Node, Symlink, walk
 
-__all__ = ["Entry", "compare", "snapshot"]
+__all__ = ["PathSnapshot", "compare", "snapshot"]
 
 PREVIEW = 32
 """The most bytes in a preview."""
 
 
-class Entry(NamedTuple):
+class PathSnapshot(NamedTuple):
     """A copy of the state of one path.  The content of a symbolic link is its target."""
 
     node: Node
@@ -25,20 +25,22 @@ class Entry(NamedTuple):
     mode: int
 
 
-def snapshot(disk: DiskImage) -> dict[str, Entry]:
+def snapshot(disk: DiskImage) -> dict[str, PathSnapshot]:
     """Copy the files, links and directories that the program has made.  Cost: linear in the size of the disk."""
     entries = {}
     for path, node in walk(disk.root):
         if isinstance(node, Inode):
-            entries[path] = Entry(node, "file", bytes(node.cached), node.mode)
+            entries[path] = PathSnapshot(node, "file", bytes(node.cached), node.mode)
         elif isinstance(node, Symlink):
-            entries[path] = Entry(node, "symlink", node.target.encode(errors="backslashreplace"), node.mode)
+            entries[path] = PathSnapshot(node, "symlink", node.target.encode(errors="backslashreplace"), node.mode)
         elif isinstance(node, Directory) and node.explicit:
-            entries[path] = Entry(node, "directory", b"", node.mode)
+            entries[path] = PathSnapshot(node, "directory", b"", node.mode)
     return entries
 
 
-def compare(written: Mapping[str, Entry], left: Mapping[str, Entry], first: Sequence[Node], recent: Sequence[Node]) -> list[FileState]:
+def compare(
+    written: Mapping[str, PathSnapshot], left: Mapping[str, PathSnapshot], first: Sequence[Node], recent: Sequence[Node]
+) -> list[CrashedFile]:
     """Describe every path: those of the `first` nodes, then those that differ, then the others in the order of `recent`."""
     ranks = {node: rank for rank, node in enumerate(dict.fromkeys(recent))}
     parents = {path.rpartition("/")[0] for path in left}
@@ -53,11 +55,11 @@ def compare(written: Mapping[str, Entry], left: Mapping[str, Entry], first: Sequ
     return [state for _, state in sorted(rows, key=lambda row: row[0])]
 
 
-def _describe(path: str, old: Entry | None, new: Entry | None) -> FileState:
+def _describe(path: str, old: PathSnapshot | None, new: PathSnapshot | None) -> CrashedFile:
     written = len(old.content) if old is not None and old.kind == "file" else None
     if new is None:
         assert old is not None
-        return FileState(path, "missing", None, "", written, f"the program had {_summary(old)}")
+        return CrashedFile(path, "missing", None, "", written, f"the program had {_summary(old)}")
     start, differences = 0, []
     if old is None:
         differences.append("the program had removed or renamed it")
@@ -70,7 +72,7 @@ def _describe(path: str, old: Entry | None, new: Entry | None) -> FileState:
         if old.mode != new.mode:
             differences.append(f"mode {new.mode:o} instead of {old.mode:o}")
     size = len(new.content) if new.kind == "file" else None
-    return FileState(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
+    return CrashedFile(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
 
 
 def _damage(written: bytes, left: bytes, start: int) -> str:
@@ -81,10 +83,10 @@ def _damage(written: bytes, left: bytes, start: int) -> str:
     return f"{'differs' if any(left[start : (start // SECTOR + 1) * SECTOR]) else 'zeros'} from byte {start:,}"
 
 
-def _summary(entry: Entry, start: int = 0) -> str:
+def _summary(entry: PathSnapshot, start: int = 0) -> str:
     if entry.kind != "file":
         return f"a {entry.kind}"
-    return f"{counted(len(entry.content), 'byte')} {_preview(entry.content, start)}".rstrip()
+    return f"{format_count(len(entry.content), 'byte')} {_preview(entry.content, start)}".rstrip()
 
 
 def _preview(content: bytes, near: int) -> str:

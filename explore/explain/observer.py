@@ -10,10 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...report.crash_report import DiskCall, Source
+from ...report.crash_report import DiskCall, SourceLine
 from ...sim.disk import DiskImage
 from ...sim.faults import DiskLoss, DiskSwap
-from ...sim.fs.journal import Change
+from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Inode, Node, put
 from ...sim.fs.power_loss import Pending
 from ...sim.fs.process import HostFiles
@@ -21,14 +21,14 @@ from ...sim.machine import SimDisk
 from ...sim.rerun import Observer
 from ...sim.runtime.debugging import call_as_debugger
 from ...sim.trace import TraceEvent
-from .files import Entry, snapshot
+from .files import PathSnapshot, snapshot
 from .sources import calling_frames, current_source
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
     from ...sim.world import World
 
-__all__ = ["WRITES", "CrashObserver", "Edit", "ObservedCrash", "Operation", "Output"]
+__all__ = ["WRITES", "CrashObserver", "Edit", "ObservedCrash", "ObservedDiskOperation", "Output"]
 
 WRITES = ("write", "append", "truncate", "store")
 """The disk operations that change the content of a file."""
@@ -41,7 +41,7 @@ _MAPPED = 1 << 16
 
 
 @dataclass(eq=False)
-class Operation:
+class ObservedDiskOperation:
     """A disk operation of a host.
 
     Attributes:
@@ -62,7 +62,7 @@ class Operation:
     offset: int = 0
     length: int = 0
     replaced: bytes | None = b""
-    change: Change | None = None
+    change: JournalEntry | None = None
 
     @property
     def creates(self) -> bool:
@@ -75,7 +75,7 @@ class Output(NamedTuple):
 
     position: int
     text: str
-    source: Source | None
+    source: SourceLine | None
     external: bool
 
 
@@ -89,12 +89,12 @@ class ObservedCrash:
     time: float
     action: int
     incarnation: int
-    interrupted: Operation | None
-    operations: list[Operation]
+    interrupted: ObservedDiskOperation | None
+    operations: list[ObservedDiskOperation]
     outputs: list[Output]
     writing: list[Node]
-    written: Mapping[str, Entry] = field(default_factory=dict)
-    left: Mapping[str, Entry] = field(default_factory=dict)
+    written: Mapping[str, PathSnapshot] = field(default_factory=dict)
+    left: Mapping[str, PathSnapshot] = field(default_factory=dict)
     pending: Pending | None = None
     kept: set[int] = field(default_factory=set)
     lengths: dict[Inode, int] = field(default_factory=dict)
@@ -123,7 +123,7 @@ class CrashObserver(Observer):
         self.crashes: list[ObservedCrash] = []
         self._edits = edits
         self._source = partial(current_source, folder=Path.cwd().as_posix(), driver=threading.get_ident())
-        self._operations: defaultdict[str, list[Operation]] = defaultdict(list)
+        self._operations: defaultdict[str, list[ObservedDiskOperation]] = defaultdict(list)
         self._outputs: defaultdict[str, list[Output]] = defaultdict(list)
 
     def begin(self, world: World) -> None:
@@ -147,7 +147,7 @@ class CrashObserver(Observer):
         elif self._edits is None and self._operations[machine.name] and (output := _output(world, event)) is not None:
             self._outputs[machine.name].append(Output(event.index, output[0], self._source(machine), output[1]))
 
-    def _current_operation(self, machine: Machine, index: int) -> Operation | None:
+    def _current_operation(self, machine: Machine, index: int) -> ObservedDiskOperation | None:
         """Return the disk operation that the host is in.  Its arguments are read from the stack, so that ordinary runs record nothing."""
         frames = list(calling_frames())
         frame = next((frame for frame in frames if frame.f_code in _ENTRANCES), None)
@@ -161,7 +161,7 @@ class CrashObserver(Observer):
         if node is not None and not (disk.exists(path) and disk.file(path) is node):  # renamed since it was opened
             path = next((each for each, inode in disk.named().items() if inode is node), path)
         source = self._source(machine) if self._edits is None else None
-        operation = Operation(name, DiskCall(call, path, source), index, machine.disk_operations, machine.incarnation)
+        operation = ObservedDiskOperation(name, DiskCall(call, path, source), index, machine.disk_operations, machine.incarnation)
         operation.node = node = disk.file(path) if node is None and name in (*WRITES, "fsync") and disk.exists(path) else node
         if isinstance(node, Inode) and name in WRITES:
             operation.length = len(node.cached)

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 
 from ...report.crash_report import Suggestion, place_text
 from ...sim.fs.nodes import Node, put
-from .observer import WRITES, Edit, ObservedCrash, Operation
-from .trials import Trials
+from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation
+from .trials import CrashTrials
 
 __all__ = ["partial_updates"]
 
@@ -19,7 +19,7 @@ STARTS = 4
 """How many of a file's last operations are tried as the start of its update."""
 
 
-def partial_updates(crash: ObservedCrash, trials: Trials) -> Iterator[tuple[Suggestion, Node | None]]:
+def partial_updates(crash: ObservedCrash, trials: CrashTrials) -> Iterator[tuple[Suggestion, Node | None]]:
     """Yield the first confirmed suggestion for a crash, with its file."""
     written = {entry.node: entry.content for entry in crash.written.values()}
     left = {entry.node: (path, entry.content) for path, entry in crash.left.items()}
@@ -43,7 +43,7 @@ def partial_updates(crash: ObservedCrash, trials: Trials) -> Iterator[tuple[Sugg
                 break
 
 
-def _is_unfinished(crash: ObservedCrash, last: Operation, content: bytes) -> bool:
+def _is_unfinished(crash: ObservedCrash, last: ObservedDiskOperation, content: bytes) -> bool:
     """Return True if the program was about to write more to the file of its operation `last`."""
     if last.incarnation != crash.incarnation:
         return False
@@ -55,7 +55,9 @@ def _is_unfinished(crash: ObservedCrash, last: Operation, content: bytes) -> boo
     return not content and (last.node in crash.writing or last.call.call == "truncate")
 
 
-def _earlier_contents(crash: ObservedCrash, own: Sequence[Operation], written: bytes) -> Iterator[tuple[Sequence[Operation], bytes | None]]:
+def _earlier_contents(
+    crash: ObservedCrash, own: Sequence[ObservedDiskOperation], written: bytes
+) -> Iterator[tuple[Sequence[ObservedDiskOperation], bytes | None]]:
     """Yield possible updates of a file, the shortest first, each with the content before it.  None means that there was no file."""
     stops = [each.position for each in crash.outputs]
     stops += [each.index for each in crash.operations if each.name == "fsync" and each.node is own[0].node]
@@ -82,7 +84,7 @@ def _earlier_contents(crash: ObservedCrash, own: Sequence[Operation], written: b
             yield own[place:], None if operation.creates else bytes(content)
 
 
-def _suggestion(crash: ObservedCrash, path: str, update: Sequence[Operation], left: bytes) -> Suggestion:
+def _suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedDiskOperation], left: bytes) -> Suggestion:
     first = update[0]
     upcoming = (
         [crash.interrupted] if crash.interrupted and crash.interrupted.node is first.node and crash.interrupted.name in WRITES else []

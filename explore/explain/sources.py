@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ...report.crash_report import Source
+from ...report.crash_report import SourceLine
 from ...sim.frames import is_program
 from ...sim.interpose import threads
 from ...sim.runtime.stacks import running_stack
@@ -40,7 +40,7 @@ def calling_frames() -> Iterator[FrameType]:
         frame = frame.f_back
 
 
-def current_source(machine: Machine, folder: str, driver: int) -> Source | None:
+def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:
     """Return the innermost line of the running host that is outside Killpoint and the standard library.
 
     Paths are relative to `folder`.  `driver` identifies the thread that drives the world.
@@ -73,10 +73,10 @@ def _is_users(frame: FrameType) -> bool:
     return is_program(frame.f_code.co_filename) and not frame.f_code.co_filename.startswith(_OURS)
 
 
-def _source(frame: FrameType, folder: str, caller: Source | None = None) -> Source:
+def _source(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
     name = frame.f_code.co_filename
     if installed := _INSTALLED.match(name):
         name = name[installed.end() :]
     elif name.startswith(bundled := f"{_ROOTS[0].as_posix()}/model/"):
         name = f"killpoint/model/{name.removeprefix(bundled)}"
-    return Source(name.removeprefix(f"{folder}/"), frame.f_lineno, frame.f_code.co_name, caller)
+    return SourceLine(name.removeprefix(f"{folder}/"), frame.f_lineno, frame.f_code.co_name, caller)

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from ...report.crash_report import Suggestion, place_text
-from ...sim.fs.journal import Change
+from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Directory, Node
 from ...sim.fs.power_loss import Pending, Unit
-from .observer import WRITES, Edit, ObservedCrash, Operation, Output
-from .trials import Trials
+from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation, Output
+from .trials import CrashTrials
 
 __all__ = ["missing_syncs"]
 
@@ -26,14 +26,14 @@ class _Sync:
 
     crash: ObservedCrash
     node: Node
-    operation: Operation
+    operation: ObservedDiskOperation
     places: set[int]
-    rename: Operation | None
+    rename: ObservedDiskOperation | None
     output: Output | None
-    survivor: Operation | None
+    survivor: ObservedDiskOperation | None
 
 
-def missing_syncs(crashes: Sequence[ObservedCrash], trials: Trials) -> Iterator[tuple[Suggestion, Node | None]]:
+def missing_syncs(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> Iterator[tuple[Suggestion, Node | None]]:
     """Yield each confirmed suggestion, with the file or directory whose change was lost."""
     syncs = [sync for crash in crashes for sync in _candidates(crash)]
     if not syncs or not trials.passes(_edits(syncs)):
@@ -71,7 +71,11 @@ def _candidates(crash: ObservedCrash) -> list[_Sync]:
     found: dict[object, _Sync] = {}
     for (boundary, node), unit in reversed(changes.items()):
         operation = operations.get(boundary)
-        if operation is None or operation.node is not unit.node or (operation.name not in WRITES and not isinstance(unit.source, Change)):
+        if (
+            operation is None
+            or operation.node is not unit.node
+            or (operation.name not in WRITES and not isinstance(unit.source, JournalEntry))
+        ):
             continue
         later = [each for each in crash.operations if each.boundary > boundary]
         if any(_syncs(each, node) for each in later):
@@ -90,12 +94,12 @@ def _candidates(crash: ObservedCrash) -> list[_Sync]:
 
 def _owners(unit: Unit) -> list[Node]:
     """Return the nodes whose sync makes a unit durable.  The target directory of a rename comes first."""
-    if not isinstance(unit.source, Change):
+    if not isinstance(unit.source, JournalEntry):
         return [unit.node]
     return [] if unit.source.operation == "close" else [owner for owner, _ in unit.source.slots][::-1]
 
 
-def _syncs(operation: Operation, node: Node) -> bool:
+def _syncs(operation: ObservedDiskOperation, node: Node) -> bool:
     if isinstance(node, Directory) and operation.name == "fsync_directory":
         return operation.call.path == node.path()
     return operation.name == "sync" or (operation.name == "fsync" and operation.node is node)
@@ -108,7 +112,7 @@ def _with_needs(pending: Pending, places: set[int]) -> set[int]:
     return places
 
 
-def _confirm(sync: _Sync, edits: dict[int, Edit], trials: Trials) -> Suggestion | None:
+def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Suggestion | None:
     crash, operation = sync.crash, sync.operation
     assert crash.pending is not None
     if sync.rename is not None and not isinstance(sync.node, Directory):
@@ -149,5 +153,5 @@ def _suggestion(sync: _Sync, before: str) -> Suggestion:
     return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name(operation)}, flush and fsync {path}")
 
 
-def _name(operation: Operation) -> str:
+def _name(operation: ObservedDiskOperation) -> str:
     return "truncation" if operation.name == "truncate" else operation.call.call

@@ -13,7 +13,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Boundary, Inject, Schedule
 from .observer import CrashObserver, Edit, ObservedCrash
 
-__all__ = ["OutOfRunsError", "Trials"]
+__all__ = ["CrashTrials", "OutOfRunsError"]
 
 RUNS = 60
 """The most trials for one failure."""
@@ -23,7 +23,7 @@ class OutOfRunsError(Exception):
     """The limit of runs or of time was reached, or the user has interrupted."""
 
 
-class Trials:
+class CrashTrials:
     """Variations of one failing run.  Each method costs one run, and raises `OutOfRunsError` at the limit."""
 
     def __init__(self, record: Record, scenario: type[Scenario], crashes: Sequence[ObservedCrash], stop: Callable[[], bool]) -> None:

@@ -19,8 +19,8 @@ from ...sim.fault import Fault
 from ...sim.frames import defined_at
 from ...sim.scenario import ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ...sim.schedule_validation import strangers
-from ...sim.user_errors import AuthorError, at, told
+from ...sim.schedule_validation import find_unknown_names
+from ...sim.user_errors import AuthorError, describe_user_error, format_location
 from .context import MAX_ACTIONS, Context, NotApplicableError
 
 __all__ = [
@@ -119,12 +119,12 @@ def as_nemesis(function: NemesisLike) -> Nemesis:
         except AuthorError:
             raise
         except Exception as error:
-            raise NemesisError(f"the nemesis {name} failed: {told(error)}") from error
+            raise NemesisError(f"the nemesis {name} failed: {describe_user_error(error)}") from error
         if not actions:
             ctx.header = header
             return None
         for problem in _problems(actions, ctx):
-            raise NemesisError(f"the nemesis {name}{at(defined_at(function))} yielded {problem}")
+            raise NemesisError(f"the nemesis {name}{format_location(defined_at(function))} yielded {problem}")
         actions.sort(key=_time_of)
         if not ctx.used:  # the main nemesis decides how long background faults last
             ctx.swarm.start, ctx.swarm.span = 0.0, actions[-1].at
@@ -142,7 +142,7 @@ def _problems(actions: Sequence[Any], ctx: Context) -> Iterator[str]:
             yield f"an action at {action.at!r}, but virtual time starts at 0 and counts seconds"
         elif isinstance(action, Inject) and not (isinstance(action.fault, Fault) and isinstance(action.boundary, Boundary | None)):
             yield f"{action!r}, but Inject takes a time, a Fault and optionally a Boundary"
-    for _field, _index, problem in strangers(ctx.header.replace(actions=tuple(actions)), ctx.scenario):
+    for _field, _index, problem in find_unknown_names(ctx.header.replace(actions=tuple(actions)), ctx.scenario):
         yield f"an invalid {problem}"
 
 

@@ -16,7 +16,7 @@ import msgspec
 from ...sim.fault import Fault
 from ...sim.faults.packet import Delay
 from ...sim.faults.partition import Partition
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.net.network import LATENCY
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
@@ -35,7 +35,7 @@ LEAST, MOST = 0.005, 0.04
 def bridge_restart(ctx: Context) -> Iterator[Action] | None:
     """Restart the only host that two quorums share while clients call about one key."""
     apart = Random(ctx.header.seed)  # leaves the schedule unchanged if this nemesis does not apply
-    crashes = [crash for kind in ctx.with_tag("crash") if ctx.place.can_retarget(crash := drawn(kind, apart, ctx.cast))]
+    crashes = [crash for kind in ctx.with_tag("crash") if ctx.place.can_retarget(crash := draw_from_mix(kind, apart, ctx.cast))]
     if not crashes or all(name != "partition" for name, _ in ctx.kinds) or not can_contend(ctx):
         return None
     bridge, crash = ctx.random.choice(ctx.hosts), ctx.random.choice(crashes)

@@ -11,12 +11,12 @@ import msgspec
 from ...properties.history import Value
 from ...sim.clock import UPTIME
 from ...sim.fault import Fault
-from ...sim.mix import FaultMix, drawn
+from ...sim.mix import FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
-from ...sim.validation import validated
-from ..calibration import Crossing, Replacement
+from ...sim.validation import first_scenario_problem
+from ..calibration import FailoverMeasurement, InjectionPoint
 from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
@@ -64,12 +64,12 @@ class Context:
         seed: int,
         mutant: str | None,
         budget: str | None,
-        points: Callable[[], Sequence[Crossing]],
-        failover: Callable[[], Replacement | None] | None,
+        points: Callable[[], Sequence[InjectionPoint]],
+        failover: Callable[[], FailoverMeasurement | None] | None,
         selects: Callable[[str, int], bool],
         arguments: Arguments,
     ) -> None:
-        problem = validated(scenario)
+        problem = first_scenario_problem(scenario)
         if problem is not None:
             raise ScenarioError(problem)
         operations = [spec for spec in scenario.operations().values() if spec.weight > 0]
@@ -142,7 +142,7 @@ class Context:
         kinds = [kind for kind in self.kinds if kind[0] == tag] or self.with_tag(tag)
         if not kinds:
             raise NotApplicableError(f"it needs a fault with the tag or kind {tag!r}, and the scenario's `faults` have none")
-        fault = drawn(self.random.choice(kinds), self.random, self.cast)
+        fault = draw_from_mix(self.random.choice(kinds), self.random, self.cast)
         duration = fault.duration if duration is None else duration
         return aim(fault, target or "", duration, lambda each: target is not None and self.place.can_retarget(each))
 
@@ -203,7 +203,7 @@ class Context:
         return self._failover is None
 
     @property
-    def failover(self) -> Replacement | None:
+    def failover(self) -> FailoverMeasurement | None:
         """The calibration's measurement of a change of leader, or None if there is no single leader."""
         return None if self._failover is None else self._failover()
 

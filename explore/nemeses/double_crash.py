@@ -16,7 +16,7 @@ from random import Random
 import msgspec
 
 from ...sim.faults import Kill, PowerLoss
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
 from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
@@ -35,7 +35,7 @@ NEEDS = "hosts that use their disks, and both kills and power losses"
 def double_crash(ctx: Context) -> Iterator[Action] | None:
     """Kill hosts in the middle of a write, read from them, cut their power, and read again."""
     apart = Random(ctx.header.seed)  # leaves the schedule unchanged if this nemesis does not apply
-    crashes = {kind[0] for kind in ctx.kinds if kind[0] in CRASHES and ctx.place.can_retarget(drawn(kind, apart, ctx.cast))}
+    crashes = {kind[0] for kind in ctx.kinds if kind[0] in CRASHES and ctx.place.can_retarget(draw_from_mix(kind, apart, ctx.cast))}
     if not crashes.issuperset(CRASHES) or not ctx.swarm.uses_disk:
         return None
     ctx.unlimited()

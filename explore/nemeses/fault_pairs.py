@@ -21,7 +21,7 @@ from random import Random
 import msgspec
 
 from ...sim.fault import Fault
-from ...sim.mix import AT_ONCE, Cast, drawn, target_of
+from ...sim.mix import AT_ONCE, Cast, draw_from_mix, target_of
 from ...sim.schedule import Action, Call, Inject
 from ..calibration import log_uniform
 from .base import built_in
@@ -121,7 +121,7 @@ class FaultPairs:
     def _draw_fault(self, group: str, random: Random) -> Fault:
         group = random.choice(sorted(self._groups)) if group == "any" else group
         kinds = self._groups[group]
-        fault = drawn(kinds[0] if random.random() < 0.4 else random.choice(kinds), random, self._cast)
+        fault = draw_from_mix(kinds[0] if random.random() < 0.4 else random.choice(kinds), random, self._cast)
         if group == "crash" and random.random() < 0.5:
             duration = AT_ONCE
         else:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 
-from ...sim.mix import drawn
+from ...sim.mix import draw_from_mix
 from ...sim.schedule import Action, Inject
 from .base import REWRITE, built_in
 from .context import MAX_ACTIONS, Context
@@ -28,5 +28,5 @@ def key_theft(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
     random = ctx.stream("theft")
     kept = list(actions[: MAX_ACTIONS - 1])
     at = round(random.uniform(0.0, kept[-1].at if kept else 1.0), 4)
-    kept.insert(bisect_right(kept, at, key=lambda action: action.at), Inject(at, drawn(random.choice(thefts), random, ctx.cast)))
+    kept.insert(bisect_right(kept, at, key=lambda action: action.at), Inject(at, draw_from_mix(random.choice(thefts), random, ctx.cast)))
     return kept

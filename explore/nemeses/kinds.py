@@ -9,7 +9,7 @@ from typing import TypeAlias
 import msgspec
 
 from ...sim.fault import Fault
-from ...sim.mix import Cast, Draw, drawn
+from ...sim.mix import Cast, Draw, draw_from_mix
 
 __all__ = ["Kind", "aim", "tags_of", "with_tag"]
 
@@ -25,7 +25,7 @@ def tags_of(kind: Kind, cast: Cast) -> frozenset[str]:
     """
     if kind[0] in Fault.registry:
         return Fault.registry[kind[0]].tagged()
-    sample = drawn(kind, Random(0), cast)
+    sample = draw_from_mix(kind, Random(0), cast)
     return frozenset() if getattr(sample, "target", None) in cast.outsiders else sample.tagged()
 
 

@@ -19,9 +19,9 @@ from random import Random
 
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Pause
-from ...sim.mix import AT_ONCE, Cast, drawn
+from ...sim.mix import AT_ONCE, Cast, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..calibration import Crossing, Replacement, log_uniform
+from ..calibration import FailoverMeasurement, InjectionPoint, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag
@@ -72,8 +72,8 @@ class LeaderChurn:
         self,
         random: Random,
         cast: Cast,
-        replacement: Replacement,
-        crossings: Sequence[Crossing],
+        replacement: FailoverMeasurement,
+        crossings: Sequence[InjectionPoint],
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -116,7 +116,7 @@ class LeaderChurn:
             actions = []
             if self._halt is not None:
                 lasting = round(self._failover * random.uniform(0.7, 1.5), 4)
-                actions.append(Inject(at, aim(drawn(self._halt, random, self._cast), self._leader, lasting, self._can_retarget)))
+                actions.append(Inject(at, aim(draw_from_mix(self._halt, random, self._cast), self._leader, lasting, self._can_retarget)))
             elif not self._pauses_all or random.random() < 0.7:
                 lasting = round(self._failover * log_uniform(random, 0.3, 3.0), 4)
                 actions.append(Inject(at, self._crash(self._leader, lasting, random)))
@@ -130,10 +130,10 @@ class LeaderChurn:
         return actions
 
     def _crash(self, target: str, duration: float, random: Random) -> Fault:
-        return aim(drawn(random.choice(self._crashes), random, self._cast), target, duration, self._can_retarget)
+        return aim(draw_from_mix(random.choice(self._crashes), random, self._cast), target, duration, self._can_retarget)
 
 
-def prefer_killpoints(crossings: Sequence[Crossing], random: Random) -> Sequence[Crossing]:
+def prefer_killpoints(crossings: Sequence[InjectionPoint], random: Random) -> Sequence[InjectionPoint]:
     """Usually return only the kill points of one part of the system, because their author thought them dangerous."""
     points = [point for point in crossings if point.sort == "killpoint"]
     if not points or random.random() < 0.2:

@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from ...sim.fault import Fault
-from ...sim.mix import Cast, drawn
+from ...sim.mix import Cast, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..calibration import Crossing, choose, log_uniform
+from ..calibration import InjectionPoint, choose, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim
@@ -51,7 +51,7 @@ class LeaderPause:
         random: Random,
         cast: Cast,
         failover: float,
-        crossings: Sequence[Crossing],
+        crossings: Sequence[InjectionPoint],
         halts: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -69,7 +69,7 @@ class LeaderPause:
     def next(self, at: float, random: Random) -> list[Action]:
         """Draw the round that starts at `at` seconds, in order of time."""
         lasting = self._failover * random.uniform(1.1, 3.0)
-        fault = aim(drawn(random.choice(self._halts), random, self._cast), self._leader, round(lasting, 4), self._can_retarget)
+        fault = aim(draw_from_mix(random.choice(self._halts), random, self._cast), self._leader, round(lasting, 4), self._can_retarget)
         boundary = None
         if self._places and random.random() < 0.8:
             boundary = Boundary(self._leader, random.choice(self._places), 1 + min(int(random.expovariate(1.5)), 10))

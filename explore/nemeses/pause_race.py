@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from ...sim.fault import ANY, Fault
-from ...sim.mix import AT_ONCE, Cast, drawn
+from ...sim.mix import AT_ONCE, Cast, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ..calibration import Crossing, choose, log_uniform
+from ..calibration import InjectionPoint, choose, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag
@@ -60,7 +60,7 @@ class PauseRace:
         random: Random,
         cast: Cast,
         clients: int,
-        crossings: Sequence[Crossing],
+        crossings: Sequence[InjectionPoint],
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -94,10 +94,10 @@ class PauseRace:
         return sorted(actions, key=lambda action: action.at)
 
     def _draw_fault(self, kind: Kind, target: str, duration: float, random: Random) -> Fault:
-        return aim(drawn(kind, random, self._cast), target, round(duration, 4), self._can_retarget)
+        return aim(draw_from_mix(kind, random, self._cast), target, round(duration, 4), self._can_retarget)
 
 
-def _draw_event(crossings: Sequence[Crossing], random: Random) -> str:
+def _draw_event(crossings: Sequence[InjectionPoint], random: Random) -> str:
     """Draw the event at which hosts are paused.  It is usually a kill point, if there are any."""
     points = sorted({crossing.event for crossing in crossings if crossing.sort == "killpoint"})
     return random.choice(points) if points and random.random() < 0.8 else choose(random, crossings).event

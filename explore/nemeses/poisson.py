@@ -8,7 +8,7 @@ import msgspec
 
 from ...sim.fault import Fault
 from ...sim.faults import CompromiseKey
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.schedule import Action
 from ..calibration import choose, log_uniform
 from .base import built_in
@@ -36,10 +36,10 @@ def poisson(ctx: Context) -> Iterator[Action]:
 def _draw_fault(ctx: Context, stolen: set[str]) -> Fault:
     random, swarm = ctx.random, ctx.swarm
     kind = random.choice(swarm.faults)
-    fault = drawn(kind, random, ctx.cast)
+    fault = draw_from_mix(kind, random, ctx.cast)
     if isinstance(fault, CompromiseKey) and fault.issuer in stolen and len(swarm.faults) > 1:
         # Stealing a key twice adds nothing, so another kind gets the turn.
-        fault = drawn(random.choice([other for other in swarm.faults if other[1] is not kind[1]]), random, ctx.cast)
+        fault = draw_from_mix(random.choice([other for other in swarm.faults if other[1] is not kind[1]]), random, ctx.cast)
     if isinstance(fault, CompromiseKey):
         stolen.add(fault.issuer)
     duration = max(round(fault.duration * swarm.duration_scale, 4), AT_ONCE)

@@ -21,9 +21,9 @@ import msgspec
 
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Partition
-from ...sim.mix import Cast, drawn
+from ...sim.mix import Cast, draw_from_mix
 from ...sim.schedule import Action, Boundary, Inject
-from ..calibration import Replacement, log_uniform
+from ..calibration import FailoverMeasurement, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, with_tag
@@ -54,7 +54,7 @@ class StaleLeader:
         self,
         random: Random,
         cast: Cast,
-        replacement: Replacement,
+        replacement: FailoverMeasurement,
         clients: Sequence[str],
         kinds: Sequence[Kind],
         may_strike_others: Callable[[Fault], bool],
@@ -128,7 +128,7 @@ class StaleLeader:
         """Draw a fault, usually of the preferred kind.  A partition usually isolates its target."""
         random = self._random
         kinds = [kind for kind in self._kinds if kind[0] == preferred]
-        fault = drawn(random.choice(kinds if kinds and random.random() < 0.8 else self._kinds), random, self._cast)
+        fault = draw_from_mix(random.choice(kinds if kinds and random.random() < 0.8 else self._kinds), random, self._cast)
         if isinstance(fault, Partition) and random.random() < 0.8:
             fault = msgspec.structs.replace(fault, shape="isolate")
         return aim(fault, target, round(lasting * self._failover, 4), self._can_retarget)

@@ -11,7 +11,7 @@ from random import Random
 
 from ...sim.scenario import OperationSpec
 from ...sim.schedule import Noise
-from ..calibration import Crossing, log_uniform
+from ..calibration import InjectionPoint, log_uniform
 from .kinds import Kind
 
 __all__ = ["SLOW_NETWORK", "Swarm", "draw_noise"]
@@ -23,7 +23,9 @@ SLOW_NETWORK = 10.0
 class Swarm:
     """The rates and probabilities of one schedule.  A nemesis may adjust them before it draws.  Times are virtual seconds."""
 
-    def __init__(self, random: Random, kinds: Sequence[Kind], operations: Sequence[OperationSpec], points: Sequence[Crossing]) -> None:
+    def __init__(
+        self, random: Random, kinds: Sequence[Kind], operations: Sequence[OperationSpec], points: Sequence[InjectionPoint]
+    ) -> None:
         self.faults = [kind for kind in kinds if random.random() < 0.6] or ([random.choice(kinds)] if kinds else [])
         self.call_gap = log_uniform(random, 0.02, 0.4)
         self.fault_gap = log_uniform(random, 0.04, 0.8)

@@ -15,13 +15,13 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Inject, Schedule
 from ...sim.session import Session
 
-__all__ = ["armed_late"]
+__all__ = ["arm_late"]
 
 EARLIER = 0.0005
 """How many seconds before its injection a fault is armed.  This is no longer than a message takes."""
 
 
-def armed_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Strike]) -> Schedule:
+def arm_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Strike]) -> Schedule:
     """Return an equivalent schedule in which each fault that waits for a boundary is armed just before it fires.
 
     Cost: one run, up to the last such fault.

@@ -4,11 +4,11 @@ A noisy run is hard to read, because any of a thousand small delays may matter. 
 noise can reach the same order if one component is slow or one action moves a little.  The candidates are:
 
 - `slow_parts`: one host, or all of them, is partitioned or has a slow disk or network
-- `slowed`: the same for a resampled schedule
-- `troubled`: around each call, some hosts lose messages, receive them late, or crash
+- `add_slow_component`: the same for a resampled schedule
+- `disturb_calls`: around each call, some hosts lose messages, receive them late, or crash
 - `faults_for`: a fault replaces a single noise decision
-- `other_times`: one action moves in small steps
-- `other_moments`: all actions move slightly, and the seed may change
+- `shift_one_action`: one action moves in small steps
+- `shift_all_actions`: all actions move slightly, and the seed may change
 
 These functions only propose candidates.  The shrinker runs them.
 """
@@ -27,15 +27,24 @@ from ...sim.faults import Kill, Pause
 from ...sim.faults.disk import SlowDisk
 from ...sim.faults.packet import Delay, Duplicate, Loss, Reorder
 from ...sim.faults.partition import Partition
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.net.network import LATENCY
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule
-from ..calibration import Crossing
-from .simplify import moved, time_of
+from ..calibration import InjectionPoint
+from .simplify import move_action, time_of
 
-__all__ = ["faults_for", "other_moments", "other_times", "quiet", "slow_faults", "slow_parts", "slowed", "troubled"]
+__all__ = [
+    "add_slow_component",
+    "disturb_calls",
+    "faults_for",
+    "shift_all_actions",
+    "shift_one_action",
+    "slow_faults",
+    "slow_parts",
+    "without_noise",
+]
 
 FACTORS = (3.0, 1.0, 10.0)
 """The factors by which a replacement fault is slower than the noise, in the order in which they are tried."""
@@ -44,23 +53,23 @@ INSTANT, BRIEF = 0.0005, (0.01, 0.1)
 """The time grid of a fault that replaces a noise decision, and its possible durations, in virtual seconds."""
 
 GAPS = (0.05, 0.1, 0.3, 1.0)
-"""The possible gaps between two calls in a `troubled` schedule, in virtual seconds."""
+"""The possible gaps between two calls in a `disturb_calls` schedule, in virtual seconds."""
 
 MESSAGES = 6
 """A fault may start up to this many message latencies after a call begins."""
 
 TIMES, STEP = 90, 0.002
-"""The total number of shifts that `other_times` tries, and their spacing in virtual seconds."""
+"""The total number of shifts that `shift_one_action` tries, and their spacing in virtual seconds."""
 
 
-def quiet(schedule: Schedule) -> Schedule:
+def without_noise(schedule: Schedule) -> Schedule:
     """Return the schedule without any noise."""
     return schedule.replace(noise=Noise(), overrides=())
 
 
 def slow_parts(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule]:
     """Yield schedules in which one added fault replaces the noise.  It starts at time 0 or with the first action."""
-    calm = quiet(schedule)
+    calm = without_noise(schedule)
     for start in dict.fromkeys([0.0, *(action.at for action in schedule.actions[:1])]):
         for fault in slow_faults(schedule, scenario):
             yield calm.replace(actions=tuple(sorted((Inject(start, fault), *schedule.actions), key=time_of)))
@@ -123,16 +132,16 @@ def _rounded(seconds: float) -> float:
     return max(float(f"{seconds:.0e}"), 0.001)
 
 
-def slowed(drawn: Schedule, noisy: Schedule, scenario: type[Scenario], number: int) -> Schedule:
-    """Return the resampled schedule `drawn` without noise, plus a fault that imitates the noise of `noisy`."""
+def add_slow_component(drawn: Schedule, noisy: Schedule, scenario: type[Scenario], number: int) -> Schedule:
+    """Return the resampled schedule `draw_from_mix` without noise, plus a fault that imitates the noise of `noisy`."""
     random = Random(keyed_integer(noisy.seed, "slowed", number))
     faults = list(slow_faults(noisy, scenario))
     start = random.choice([0.0, *(action.at for action in drawn.actions[:1])])
     slow = (Inject(start, random.choice(faults)),) if faults else ()  # noise that only reorders tasks has no fault
-    return quiet(drawn).replace(actions=(*slow, *drawn.actions))
+    return without_noise(drawn).replace(actions=(*slow, *drawn.actions))
 
 
-def troubled(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[Crossing], number: int) -> Schedule:
+def disturb_calls(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[InjectionPoint], number: int) -> Schedule:
     """Return candidate `number`, a schedule without noise in which faults disturb some hosts around each call.
 
     Noise often matters because it decides which majority receives each call.  Here some hosts lose or delay their messages instead, or a
@@ -150,7 +159,7 @@ def troubled(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[C
         disturbed = isinstance(action, Call) and random.random() < 0.7
         if disturbed and not crashes:
             actions += _disturb_hosts(at, alike, gap, scenario, random)
-        actions.append(moved(action, round(at, 3)))
+        actions.append(move_action(action, round(at, 3)))
         if disturbed and crashes:
             actions.append(_crash(round(at, 3), random.choice(crossings), random))
         at += gap * random.choice([0.5, 1.0, 1.0])
@@ -159,9 +168,9 @@ def troubled(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[C
             actions += _disturb_hosts(at, alike, gap, scenario, random)
             at += gap * random.choice([0.5, 1.0, 1.0])
     if scenario.faults and random.random() < 0.2:
-        fault = drawn(random.choice(list(scenario.faults)), random, scenario.cast())
+        fault = draw_from_mix(random.choice(list(scenario.faults)), random, scenario.cast())
         actions.append(Inject(round(random.uniform(0.0, max(at, 1.0)), 3), fault))
-    return quiet(schedule).replace(seed=number, actions=tuple(sorted(actions, key=time_of)))
+    return without_noise(schedule).replace(seed=number, actions=tuple(sorted(actions, key=time_of)))
 
 
 def _draw_disturbance(gap: float, kinds: Container[str], random: Random) -> Fault:
@@ -181,16 +190,16 @@ def _disturb_hosts(at: float, alike: Fault | None, gap: float, scenario: type[Sc
         yield Inject(begins, msgspec.structs.replace(alike or _draw_disturbance(gap, kinds, random), target=host))
 
 
-def _crash(at: float, crossing: Crossing, random: Random) -> Inject:
+def _crash(at: float, crossing: InjectionPoint, random: Random) -> Inject:
     """Return a kill of the host that makes one of the next three hits on this injection point."""
     actor = crossing.role or ANY
     boundary = Boundary(actor, crossing.event, random.choice([1, 1, 1, 2, 3]), crossing.phase)
     return Inject(at, Kill(target=actor, duration=random.choice([AT_ONCE, 0.1, 1.0])), boundary)
 
 
-def other_times(schedule: Schedule) -> Iterator[Schedule]:
+def shift_one_action(schedule: Schedule) -> Iterator[Schedule]:
     """Yield schedules without noise in which one action is shifted in time, starting with the last action."""
-    calm = quiet(schedule)
+    calm = without_noise(schedule)
     later = TIMES * 2 // 3 // max(len(schedule.actions), 1)
     for place in reversed(range(len(schedule.actions))):
         action = schedule.actions[place]
@@ -198,17 +207,17 @@ def other_times(schedule: Schedule) -> Iterator[Schedule]:
         for step in chain(range(1, later + 1), range(-later // 2, 0)):
             at = round(action.at + step * STEP, 4)
             if at >= 0.0:
-                yield calm.replace(actions=tuple(sorted((*rest, moved(action, at)), key=time_of)))
+                yield calm.replace(actions=tuple(sorted((*rest, move_action(action, at)), key=time_of)))
 
 
-def other_moments(schedule: Schedule, number: int, *, without: int | None = None) -> Schedule:
+def shift_all_actions(schedule: Schedule, number: int, *, without: int | None = None) -> Schedule:
     """Return candidate `number`, a schedule without noise in which all actions are shifted randomly.  `without` is an index to omit."""
     random = Random(keyed_integer(schedule.seed, "moments", number))
     wide = random.choice([0.005, 0.05, 0.3])
 
     def shifted(action: Action) -> Action:
-        return moved(action, max(round(action.at + random.uniform(-wide, wide), 3), 0.0))
+        return move_action(action, max(round(action.at + random.uniform(-wide, wide), 3), 0.0))
 
     kept = (action for place, action in enumerate(schedule.actions) if place != without)
     actions = tuple(sorted(map(shifted, kept), key=time_of))
-    return quiet(schedule).replace(seed=random.choice([schedule.seed, random.getrandbits(32)]), actions=actions)
+    return without_noise(schedule).replace(seed=random.choice([schedule.seed, random.getrandbits(32)]), actions=actions)

@@ -6,7 +6,8 @@ less on timing have more failing children, so the population drifts towards thos
 
 Some chains survive no mutation at all.  So some candidates are short, new schedules without noise (`restarts.py`).
 
-Each source of candidates gets an equal share of the estimated work; `mutated` and `other_calls` get two.  So while the parents are long,
+Each source of candidates gets an equal share of the estimated work; `mutate_schedule` and `other_calls` get two.  So while the parents are
+long,
 most runs are short ones.  This module only proposes candidates; the shrinker runs them and adds those that fail in the same way.
 """
 
@@ -22,14 +23,14 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, Schedule
 from ...sim.session import LINGER
-from ..calibration import Crossing
-from ..generate import contends, replacements
-from .denoise import troubled
+from ..calibration import InjectionPoint
+from ..generate import cached_failover, has_quorum_contention
+from .denoise import disturb_calls
 from .idle_actions import without_idle
-from .mutations import denoised, mutated, other_calls, tail
-from .ordering import DRAWN, READABLE, load, noisy
+from .mutations import mutate_schedule, mutate_without_noise, other_calls, tail
+from .ordering import DRAWN, READABLE, has_noise, load
 from .resample import named_calls
-from .restarts import contenders, generated, leader_crashes, one_round, quick_failovers
+from .restarts import generate_contention_prefix, generate_prefix, leader_crashes, one_round, quick_failovers
 
 __all__ = ["Population"]
 
@@ -42,7 +43,7 @@ AGEING = 0.05
 SECOND = 0.5
 """The cost of one virtual second, in actions.  Shorter runs are preferred because their children take less time to try."""
 
-_Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[Crossing], Random], Schedule]
+_Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[InjectionPoint], Random], Schedule]
 
 
 @dataclass
@@ -63,7 +64,7 @@ class Population:
     different `number` gives an independent search.
     """
 
-    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], number: int) -> None:
+    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], number: int) -> None:
         self._scenario = scenario
         self._crossings = crossings
         self._random = Random(keyed_integer(record.schedule.seed, "population", number))
@@ -85,32 +86,32 @@ class Population:
         candidate = source(record, self._scenario, self._crossings, self._random)
         # A source that has just become applicable starts level with the others, so that it does not crowd them out.
         self._level = max(self._level, self._work.get(source, 0.0))
-        self._work[source] = self._level + _effort(candidate) / (2 if source in (mutated, other_calls) else 1)
+        self._work[source] = self._level + _effort(candidate) / (2 if source in (mutate_schedule, other_calls) else 1)
         parent.children += 1
         return record, candidate
 
     def _sources(self, record: Record) -> list[_Source]:
         """Return the candidate generators that apply to this parent."""
         parent = record.schedule
-        sources: list[_Source] = [mutated, tail, generated]
-        if noisy(parent) and len(parent.actions) <= READABLE:
-            sources += [denoised, _troubled]
+        sources: list[_Source] = [mutate_schedule, tail, generate_prefix]
+        if has_noise(parent) and len(parent.actions) <= READABLE:
+            sources += [mutate_without_noise, _troubled]
         faults = sum(isinstance(action, Inject) for action in parent.actions)
         if faults > 2:
             sources.append(leader_crashes)
-        if faults > READABLE and replacements(self._scenario) is not None:
+        if faults > READABLE and cached_failover(self._scenario) is not None:
             sources.append(one_round)
-        if replacements(self._scenario) is not None and len(named_calls(record)) > 2:
+        if cached_failover(self._scenario) is not None and len(named_calls(record)) > 2:
             sources.append(quick_failovers)
         if len(parent.actions) - faults > max(faults, 3):
             sources.append(other_calls)
-        if contends(self._scenario):
-            sources.append(contenders)
+        if has_quorum_contention(self._scenario):
+            sources.append(generate_contention_prefix)
         return sources
 
 
-def _troubled(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
-    return troubled(record.schedule, scenario, crossings, random.getrandbits(32))
+def _troubled(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+    return disturb_calls(record.schedule, scenario, crossings, random.getrandbits(32))
 
 
 def _effort(candidate: Schedule) -> float:

@@ -16,19 +16,19 @@ from msgspec.structs import replace
 
 from ...properties.history import Value
 from ...sim.fault import ANY
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.record import Record
 from ...sim.scenario import Scenario, unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from ..calibration import Crossing, choose, log_uniform
-from ..generate import fault_mix, pooled
-from .denoise import quiet, slow_faults
+from ..calibration import InjectionPoint, choose, log_uniform
+from ..generate import draw_argument, fault_mix
+from .denoise import slow_faults, without_noise
 from .idle_actions import without_idle
-from .ordering import READABLE, noisy
-from .simplify import moved, pinned, time_of, without_repeats
-from .swap import redrawn
+from .ordering import READABLE, has_noise
+from .simplify import arm_at_injection, move_action, time_of, without_repeats
+from .swap import redraw_action
 
-__all__ = ["denoised", "mutated", "other_calls", "tail"]
+__all__ = ["mutate_schedule", "mutate_without_noise", "other_calls", "tail"]
 
 TAIL = 8
 """The maximum number of actions that `tail` keeps."""
@@ -40,17 +40,17 @@ LONGEST = 2.0
 """The maximum duration of a changed fault in virtual seconds, as in the bundled fault mixes."""
 
 
-def mutated(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def mutate_schedule(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return the schedule of a failing run after a few random edits.  `crossings` are the boundaries to which faults may be moved."""
     editor = _Editor(record, scenario, crossings, random)
-    reductions = [editor.delete, editor.delete, editor.cut, editor.close_gap, *[editor.lower_noise] * noisy(record.schedule)]
+    reductions = [editor.delete, editor.delete, editor.cut, editor.close_gap, *[editor.lower_noise] * has_noise(record.schedule)]
     chosen = random.choices(reductions, k=random.choice([0, 1, 1, 1, 1, 2]))
     for reduce in chosen:
         reduce()
     return editor.varied(least=0 if chosen else 1)
 
 
-def tail(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def tail(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation that keeps only the last few actions and moves them to the start of the run."""
     editor = _Editor(record, scenario, crossings, random)
     editor.keep_tail()
@@ -59,7 +59,7 @@ def tail(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing]
     return editor.varied()
 
 
-def denoised(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def mutate_without_noise(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation in which explicit faults replace all noise."""
     editor = _Editor(record, scenario, crossings, random)
     if random.random() < 0.5:
@@ -70,7 +70,7 @@ def denoised(record: Record, scenario: type[Scenario], crossings: Sequence[Cross
     return editor.varied()
 
 
-def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation in which new calls replace some old ones.  For example, one flush may replace many writes."""
     editor = _Editor(record, scenario, crossings, random)
     editor.thin_calls()
@@ -82,7 +82,7 @@ def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[Cr
 class _Editor:
     """A schedule that is being mutated.  An edit that does not apply does nothing."""
 
-    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> None:
+    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> None:
         self._scenario = scenario
         self._crossings = crossings
         self._random = random
@@ -90,7 +90,7 @@ class _Editor:
         self._actions = list(without_idle(record))
         if random.random() < 0.5:
             # Arm each fault at the time when it fired, so that deleting an earlier fault does not move it.
-            late = [pinned(record.schedule.actions[strike.action], strike) for strike in record.strikes if strike.struck]
+            late = [arm_at_injection(record.schedule.actions[strike.action], strike) for strike in record.strikes if strike.struck]
             self._actions = sorted([*(action for action in self._actions if isinstance(action, Call)), *late], key=time_of)
 
     def varied(self, *, least: int = 0) -> Schedule:
@@ -153,7 +153,7 @@ class _Editor:
     def replace_noise(self) -> None:
         """Switch all noise off, and add up to two named faults that do something similar."""
         random, faults = self._random, list(slow_faults(self._header, self._scenario))
-        self._header = quiet(self._header)
+        self._header = without_noise(self._header)
         kinds = sorted({fault.kind() for fault in faults})
         times = [*map(time_of, self._actions)] or [0.0]
         for kind in random.choices(kinds, k=random.choice([0, 1, 1, 1, 2])) if kinds else ():
@@ -190,7 +190,7 @@ class _Editor:
             if description is unique:
                 return 1 + max((value for value in values if isinstance(value, int)), default=0)
             used = [one[name] for one in earlier if name in one and isinstance(description, Sequence) and one[name] in description]
-            return random.choice(used) if used and random.random() < 0.8 else pooled(random, description)
+            return random.choice(used) if used and random.random() < 0.8 else draw_argument(random, description)
 
         arguments = {name: argument(name, description) for name, description in spec.arguments.items()}
         at = round(self._actions[place - 1].at + log_uniform(random, 0.005, 0.1), 3)
@@ -244,12 +244,12 @@ class _Editor:
         """Draw the arguments of some calls and the parameters of some faults again."""
         for place, action in enumerate(self._actions):
             if self._random.random() < (0.2 if isinstance(action, Call) else 0.7):
-                self._actions[place] = redrawn(action, self._header, self._scenario, self._random, largest=False)
+                self._actions[place] = redraw_action(action, self._header, self._scenario, self._random, largest=False)
 
     def change_kind(self) -> None:
         """Replace a fault by one of another kind that the scenario allows."""
         if kinds := fault_mix(self._scenario, self._header.mutant):
-            fault = drawn(self._random.choice(kinds), self._random, self._scenario.cast())
+            fault = draw_from_mix(self._random.choice(kinds), self._random, self._scenario.cast())
             self._change_fault(lambda action: Inject(action.at, fault))
 
     def change_setting(self) -> None:
@@ -263,7 +263,7 @@ class _Editor:
         """Arm each fault that waits for a boundary together with the action before it, so that its time no longer matters."""
         for place, action in enumerate(self._actions):
             if isinstance(action, Inject) and action.boundary is not None:
-                self._actions[place] = moved(action, self._actions[place - 1].at if place else 0.0)
+                self._actions[place] = move_action(action, self._actions[place - 1].at if place else 0.0)
 
     # -- helpers ----------------------------------------------------------------------------------
 
@@ -277,7 +277,7 @@ class _Editor:
     def _move_from(self, first: int, at: float, end: int | None = None) -> None:
         """Move the actions from `first` up to `end` together, so that they begin at `at` (virtual seconds)."""
         some = self._actions[first:end]
-        self._actions[first:end] = [moved(action, max(round(action.at - some[0].at + at, 4), 0.0)) for action in some]
+        self._actions[first:end] = [move_action(action, max(round(action.at - some[0].at + at, 4), 0.0)) for action in some]
 
     def _change_fault(self, change: Callable[[Inject], Action]) -> None:
         faults = [(place, action) for place, action in enumerate(self._actions) if isinstance(action, Inject)]

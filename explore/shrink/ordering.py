@@ -18,7 +18,7 @@ from ...sim.faults import Kill, PowerLoss
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule
 
-__all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "load", "noisy", "size"]
+__all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "has_noise", "load", "size"]
 
 Size: TypeAlias = tuple[float, ...]
 
@@ -35,7 +35,7 @@ DIGITS = 6
 """The number of decimal places to which times are compared."""
 
 
-def noisy(schedule: Schedule) -> bool:
+def has_noise(schedule: Schedule) -> bool:
     """Return True if the schedule has random noise or individual noise decisions."""
     return bool(schedule.noise or schedule.overrides)
 

@@ -16,17 +16,17 @@ from random import Random
 from msgspec.structs import replace
 
 from ...sim.fault import ANY
-from ...sim.mix import drawn
+from ...sim.mix import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
 from ..generate import fault_mix
-from .denoise import quiet
+from .denoise import without_noise
 from .resample import Clues
 from .simplify import time_of, without_repeats
-from .swap import redrawn
+from .swap import redraw_action
 
 __all__ = ["one_call_each", "outage"]
 
@@ -40,7 +40,7 @@ CALLS_AFTER, GAP = 5, 0.2
 def one_call_each(clues: Clues) -> Schedule:
     """Return a schedule without faults that has one call of each operation.  Its trace shows the hosts that each operation asks."""
     calls = {call.operation: call for call in clues.calls}.values()
-    return quiet(clues.schedule).replace(actions=tuple(replace(call, at=0.5 * place) for place, call in enumerate(calls, 1)))
+    return without_noise(clues.schedule).replace(actions=tuple(replace(call, at=0.5 * place) for place, call in enumerate(calls, 1)))
 
 
 def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[str]], number: int) -> Schedule:
@@ -56,7 +56,7 @@ def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[
     def add_call(at: float, client: str) -> Call:
         # The evidence names only the calls that show the failure.  Others may be needed to cause it.
         call = replace(random.choice(named if named and random.random() < 0.5 else clues.calls), at=round(at, 3), client=client)
-        actions.append(redrawn(call, clues.schedule, scenario, random, largest=False) if random.random() < 0.4 else call)
+        actions.append(redraw_action(call, clues.schedule, scenario, random, largest=False) if random.random() < 0.4 else call)
         return call
 
     start = end = round(random.uniform(0.3, 1.0), 3)
@@ -65,7 +65,7 @@ def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[
     for turn in range(random.choice([1, 1, 2])):
         in_flight = add_call(start, clients[turn % len(clients)])
         others = [client for client in clients if client != in_flight.client] or clients
-        fault = drawn(random.choice(fault_mix(scenario, clues.schedule.mutant)), random, cast)
+        fault = draw_from_mix(random.choice(fault_mix(scenario, clues.schedule.mutant)), random, cast)
         fault = replace(fault, duration=round(log_uniform(random, SHORTEST, LONGEST), 2))
         boundary = None
         if getattr(fault, "target", None) in (ANY, *cast.hosts, *cast.roles):
@@ -81,4 +81,4 @@ def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[
     for place in range(CALLS_AFTER):
         at = round(end + GAP * (place + random.random()), 3)
         actions.append(replace(decisive, at=at, client=clients[place % len(clients)]))
-    return quiet(clues.schedule).replace(seed=number, actions=without_repeats(sorted(actions, key=time_of), scenario))
+    return without_noise(clues.schedule).replace(seed=number, actions=without_repeats(sorted(actions, key=time_of), scenario))

@@ -27,16 +27,28 @@ import msgspec
 
 from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.targeting import UNSYNCED
-from ..calibration import Crossing
-from .simplify import moved, time_of, without_repeats
+from ..calibration import InjectionPoint
+from .simplify import move_action, time_of, without_repeats
 
-__all__ = ["CROSSED", "FEW", "TRAIN", "Blow", "Clues", "far_apart", "in_situation", "losses", "named_calls", "probe", "sketch"]
+__all__ = [
+    "CROSSED",
+    "FEW",
+    "TRAIN",
+    "Clues",
+    "InjectedFault",
+    "draw_spaced_faults",
+    "in_situation",
+    "named_calls",
+    "repeat_decisive_call",
+    "resample_schedule",
+    "torn_write_candidates",
+]
 
 TRAIN, VOLLEY, BURST = 60, 20, 10
 """The number of repeated calls in the `train` template and in its alternating variant, and the maximum number of calls in a `burst`."""
@@ -54,7 +66,7 @@ LASTING = (AT_ONCE, 0.3, 1.0, 2.0)
 """The possible fault durations in the `apart` template, in virtual seconds."""
 
 CALLS_BEFORE, CALLS_AFTER, GAP = 4, 2, 0.1
-"""The numbers of calls that `losses` keeps before and after the power loss, and their spacing in virtual seconds."""
+"""The numbers of calls that `torn_write_candidates` keeps before and after the power loss, and their spacing in virtual seconds."""
 
 FEW, SEVERAL = 2, 6
 """Action counts that select the templates.  Up to `FEW`, only the smallest templates are used.  Up to `SEVERAL`, deletions are preferred.
@@ -64,7 +76,7 @@ REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
 """Noise that delays, duplicates and reorders messages."""
 
 
-class Blow(msgspec.Struct, frozen=True):
+class InjectedFault(msgspec.Struct, frozen=True):
     """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first.
 
     `idle` is False only for a power loss that found unsynced data.
@@ -72,7 +84,7 @@ class Blow(msgspec.Struct, frozen=True):
 
     action: Inject
     host: str
-    crossings: tuple[Crossing, ...]
+    crossings: tuple[InjectionPoint, ...]
     idle: bool = True
 
 
@@ -89,7 +101,7 @@ class Clues(msgspec.Struct, frozen=True):
 
     schedule: Schedule
     named: tuple[Call, ...]
-    blows: tuple[Blow, ...]
+    blows: tuple[InjectedFault, ...]
     calls: tuple[Call, ...]
     seed: int
 
@@ -103,7 +115,7 @@ class Clues(msgspec.Struct, frozen=True):
         return tuple(found.values())
 
 
-def in_situation(blow: Blow, crossing: Crossing) -> Inject:
+def in_situation(blow: InjectedFault, crossing: InjectionPoint) -> Inject:
     """Return the fault aimed at the next hit of `crossing`.  The target is the point's role, or the original host if it had no role."""
     actor = crossing.role or blow.host
     return Inject(blow.action.at, _retarget(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
@@ -128,17 +140,17 @@ def named_calls(record: Record) -> tuple[Call, ...]:
     return tuple(found)
 
 
-def probe(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
+def repeat_decisive_call(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
     """Return candidate `number` of the `train` template.  The evidence must name at least one call."""
     return _draw_from_template(clues, scenario, number, "train")
 
 
-def far_apart(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
+def draw_spaced_faults(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
     """Return candidate `number` of the `apart` template.  The failing run must have an injected fault."""
     return _draw_from_template(clues, scenario, number, "apart")
 
 
-def losses(clues: Clues) -> Iterator[Schedule]:
+def torn_write_candidates(clues: Clues) -> Iterator[Schedule]:
     """Yield short schedules without noise around the last power loss that found unsynced data.
 
     Each has a few calls, the power loss during one of them, and possibly a later kill.  In a noisy run every incarnation of a host has its
@@ -149,7 +161,7 @@ def losses(clues: Clues) -> Iterator[Schedule]:
         return
     before = [call for call in clues.calls if call.at <= blow.action.at][-CALLS_BEFORE:]
     calls = before + [call for call in clues.calls if call.at > blow.action.at][:CALLS_AFTER]
-    timed = [moved(call, round(GAP * place, 3)) for place, call in enumerate(calls, 1)]
+    timed = [move_action(call, round(GAP * place, 3)) for place, call in enumerate(calls, 1)]
     keeps = dict.fromkeys([blow.action.fault.keep, "prefix:1", "none"])
     for keep, struck in product(keeps, reversed(timed)):
         fault = PowerLoss(target=blow.host, keep=keep, duration=AT_ONCE)
@@ -161,7 +173,7 @@ def losses(clues: Clues) -> Iterator[Schedule]:
             yield clues.schedule.replace(noise=Noise(), overrides=(), actions=tuple(actions))
 
 
-def sketch(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
+def resample_schedule(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
     """Return resampled schedule `number`.  The choice of template depends on the available clues and on the number of actions left."""
     count = len(clues.schedule.actions)
     if count <= FEW:
@@ -239,7 +251,7 @@ class _Resampler:
         for place in range(VOLLEY):
             at = 0.4 + place * gap
             call = msgspec.structs.replace(decisive, at=round(at, 3), client=self._clients[place % len(self._clients)])
-            timed += [call] if fault is None else [call, moved(fault, round(at + random.uniform(0.0, gap), 3))]
+            timed += [call] if fault is None else [call, move_action(fault, round(at + random.uniform(0.0, gap), 3))]
         return timed
 
     def one(self) -> list[Action]:
@@ -265,7 +277,7 @@ class _Resampler:
         Among seventy kills, the two that hit a lock service may be the ones that matter.
         """
         random = self._random
-        kinds: dict[tuple[type[Fault], int], list[Blow]] = {}
+        kinds: dict[tuple[type[Fault], int], list[InjectedFault]] = {}
         programs = list(self._programs.values())
         for blow in self._clues.blows:
             program = self._programs.get(blow.host)
@@ -279,7 +291,7 @@ class _Resampler:
             target = random.choice(roles) if roles and random.random() < 0.6 else blow.host
             fault = blow.action.fault
             if self._kinds and random.random() < 0.4:
-                fault = drawn(random.choice(self._kinds), random, self._cast)
+                fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
                 target = getattr(fault, "target", target)
             duration = random.choice(LASTING) if fault.duration else 0.0
             timed.append(Inject(round(at, 3), msgspec.structs.replace(_retarget(fault, target), duration=duration)))
@@ -312,7 +324,7 @@ class _Resampler:
             chosen.append(self._redraw_duration(action) if isinstance(action, Inject) and lasting else action)
         first = random.choice([0.0, 0.0, 0.0, 0.0, 0.4])
         if chosen and random.random() < 0.3:
-            return [moved(action, round(first + action.at - chosen[0].at, 4)) for action in chosen]
+            return [move_action(action, round(first + action.at - chosen[0].at, 4)) for action in chosen]
         return self._assign_times(chosen, first)
 
     def less(self) -> list[Action]:
@@ -327,7 +339,9 @@ class _Resampler:
             place = random.choice(faults)
             action = chosen[place]
             assert isinstance(action, Inject)
-            chosen[place] = self._redraw_duration(action, 1.0) if random.random() < 0.5 else moved(self._draw_aimed_fault(), action.at)
+            chosen[place] = (
+                self._redraw_duration(action, 1.0) if random.random() < 0.5 else move_action(self._draw_aimed_fault(), action.at)
+            )
         return chosen if random.random() < 0.3 else self._assign_times(chosen, self._draw_start())
 
     def _draw_indexes(self, count: int) -> list[int]:
@@ -348,7 +362,7 @@ class _Resampler:
     def _with_random_client(self, call: Call) -> Call:
         return msgspec.structs.replace(call, client=self._random.choice(self._clients))
 
-    def _draw_injected_fault(self) -> Blow:
+    def _draw_injected_fault(self) -> InjectedFault:
         """Draw one of the injected faults, preferring recent ones."""
         blows = self._clues.blows
         return blows[-1 - min(int(self._random.expovariate(0.3)), len(blows) - 1)]
@@ -374,7 +388,7 @@ class _Resampler:
         random = self._random
         if self._clues.blows and (random.random() >= fresh or not self._kinds):
             return self._draw_aimed_fault() if random.random() < 0.5 else self._redraw_duration(self._draw_injected_fault().action)
-        fault = drawn(random.choice(self._kinds), random, self._cast)
+        fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
         if self._cast.roles and random.random() < 0.6:
             fault = _retarget(fault, self._cast.roles[0])
         return self._redraw_duration(Inject(0.0, fault), 1.0)
@@ -392,6 +406,6 @@ class _Resampler:
         at, longest = first, self._random.choice([10.0, 100.0, 1000.0])
         timed: list[Action] = []
         for action in actions:
-            timed.append(moved(action, round(at, 3)))
+            timed.append(move_action(action, round(at, 3)))
             at += 0.001 * longest ** self._random.random()
         return timed

@@ -19,10 +19,10 @@ from ...sim.fault import ANY
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.schedule import Action, Inject, Noise, Schedule
-from .ordering import noisy
-from .simplify import moved, time_of
+from .ordering import has_noise
+from .simplify import move_action, time_of
 
-__all__ = ["ending"]
+__all__ = ["draw_tail"]
 
 LEAST, MOST = 3, 8
 """The minimum and maximum number of actions to keep."""
@@ -31,13 +31,13 @@ LATEST = 1.0
 """The latest time of the first action, in virtual seconds."""
 
 
-def ending(record: Record, number: int) -> Schedule:
+def draw_tail(record: Record, number: int) -> Schedule:
     """Return candidate `number`, which keeps a few of the last actions.  It has fewer actions than the failing run, or no noise."""
     schedule = record.schedule
     random = Random(keyed_integer(schedule.seed, "ending", number))
     actions = _with_actual_times(record, by_role=random.random() < 0.5) if random.random() < 0.85 else list(schedule.actions)
     actions = [action for action in actions if action.at <= record.ended]
-    size, recent = min(random.randint(LEAST, MOST), len(actions) - (not noisy(schedule))), random.choice([0.3, 0.6])
+    size, recent = min(random.randint(LEAST, MOST), len(actions) - (not has_noise(schedule))), random.choice([0.3, 0.6])
     chosen: dict[int, Action] = {}
     while len(chosen) < size:
         place = len(actions) - 1 - int(random.expovariate(recent))  # prefer late actions
@@ -78,4 +78,4 @@ def _move_to_start(actions: list[Action], random: Random) -> tuple[Action, ...]:
     """Move the actions near the start of the run.  One time in five, also shorten the gaps between them."""
     closer = random.choice([0.5, 0.1, 0.02]) if random.random() < 0.2 else 1.0
     first = random.uniform(0.0, LATEST)
-    return tuple(moved(action, round(first + (action.at - actions[0].at) * closer, 4)) for action in actions)
+    return tuple(move_action(action, round(first + (action.at - actions[0].at) * closer, 4)) for action in actions)

@@ -15,47 +15,47 @@ from random import Random
 from msgspec.structs import replace
 
 from ...sim.fault import ANY, Fault
-from ...sim.mix import AT_ONCE, drawn
+from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
-from ..calibration import Crossing, log_uniform
-from ..generate import contended, fault_mix, generate, replacements
+from ..calibration import InjectionPoint, log_uniform
+from ..generate import cached_failover, fault_mix, generate, generate_contention
 from ..generate import crossings as census
 from ..nemeses.double_crash import CRASHES
 from ..nemeses.leader_churn import prefer_killpoints
-from .denoise import quiet
+from .denoise import without_noise
 from .idle_actions import without_idle
-from .mutations import mutated
+from .mutations import mutate_schedule
 from .ordering import READABLE
 from .resample import named_calls
 from .simplify import time_of
 
-__all__ = ["contenders", "generated", "leader_crashes", "one_round", "quick_failovers"]
+__all__ = ["generate_contention_prefix", "generate_prefix", "leader_crashes", "one_round", "quick_failovers"]
 
 PREFIX = 20
 """The number of actions that a random restart takes from a generated schedule."""
 
 
-def generated(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
+def generate_prefix(record: Record, scenario: type[Scenario], _crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return the first actions of a newly generated schedule."""
     fresh = generate(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant)
-    return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
+    return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
-def contenders(record: Record, scenario: type[Scenario], _crossings: Sequence[Crossing], random: Random) -> Schedule:
+def generate_contention_prefix(record: Record, scenario: type[Scenario], _crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule in which clients contend under partial broadcasts or across a bridge.  One such fault may replace several
     partitions.
     """
-    fresh = contended(scenario, random.getrandbits(32), mutant=record.schedule.mutant, bridged=random.random() < 0.4)
-    return quiet(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
+    fresh = generate_contention(scenario, random.getrandbits(32), mutant=record.schedule.mutant, bridged=random.random() < 0.4)
+    return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
-def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule that crashes each new leader at a boundary.  Fall back to a mutation if the scenario has no leader to crash."""
-    known = replacements(scenario)
+    known = cached_failover(scenario)
     if known is None or not known.after or (crash := _leader_crash(record, scenario, random)) is None:
-        return mutated(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, crossings, random)
     leader = scenario.roles[0]
     events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
@@ -65,18 +65,18 @@ def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence
         Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events)))
         for at in times
     )
-    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
+    return without_noise(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
 
 
-def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a few of the calls that the evidence names, close together, while leaders restart.
 
     The first leader usually crashes during the first call, so that its client retries.  A restart changes the leader faster than a timeout,
     and may replace a slow network and several partitions.  Fall back to a mutation if the scenario has no leader to crash.
     """
-    known, crash = replacements(scenario), _leader_crash(record, scenario, random)
+    known, crash = cached_failover(scenario), _leader_crash(record, scenario, random)
     if known is None or crash is None:
-        return mutated(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, crossings, random)
     leader, clients = scenario.roles[0], scenario.client_names()
     calls = _draw_few_calls(named_calls(record), random)
     at, gap = known.seconds * random.uniform(2.0, 4.0), known.seconds * log_uniform(random, 0.3, 2.0)
@@ -95,7 +95,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
             actions.insert(0, Inject(random.choice(times) if number else times[0], fault, Boundary(leader, random.choice(serving).event)))
         else:
             actions.append(Inject(round(random.choice(times) + gap * random.random(), 3), fault))
-    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=tuple(sorted(actions, key=time_of)))
+    return without_noise(record.schedule).replace(seed=random.getrandbits(32), actions=tuple(sorted(actions, key=time_of)))
 
 
 def _draw_few_calls(calls: Sequence[Call], random: Random) -> list[Call]:
@@ -112,25 +112,27 @@ def _leader_crash(record: Record, scenario: type[Scenario], random: Random) -> F
     """Draw a crash aimed at the leader.  Return None if the scenario has no crash faults, or if the drawn one targets an external host."""
     cast = scenario.cast()
     kinds = [kind for kind in fault_mix(scenario, record.schedule.mutant) if kind[0] in CRASHES]
-    crash = drawn(random.choice(kinds), random, cast) if kinds else None
+    crash = draw_from_mix(random.choice(kinds), random, cast) if kinds else None
     if crash is None or getattr(crash, "target", None) not in (ANY, *cast.hosts, *cast.roles):
         return None
     return replace(crash, target=cast.roles[0])
 
 
-def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[Crossing], random: Random) -> Schedule:
+def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return one timed fault of the parent, one fault that waits for a boundary, and the last call.  Fall back to a mutation if a fault is
     missing.
 
     Repeated failovers may be needed only under a particular setting, so each setting is reset to its simplest value with probability 0.5.
     """
-    known, actions = replacements(scenario), without_idle(record)
+    known, actions = cached_failover(scenario), without_idle(record)
     faults = [action for action in actions if isinstance(action, Inject)]
     timed, waiting = [one for one in faults if one.boundary is None], [one for one in faults if one.boundary is not None]
     if known is None or not timed or not waiting:
-        return mutated(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, crossings, random)
     at = round(known.seconds * random.uniform(2.0, 4.0), 3)
     calls = [replace(action, at=2 * at) for action in actions if isinstance(action, Call)]
     few = (replace(random.choice(timed), at=at), replace(random.choice(waiting), at=at), *calls[-1:])
     simplest = {name: values[0] for name, values in scenario.settings.items() if random.random() < 0.5}
-    return quiet(record.schedule).replace(seed=random.getrandbits(32), actions=few, settings={**record.schedule.settings, **simplest})
+    return without_noise(record.schedule).replace(
+        seed=random.getrandbits(32), actions=few, settings={**record.schedule.settings, **simplest}
+    )

@@ -19,7 +19,7 @@ from ...sim.schedule import Schedule
 from ...sim.session import Session, run
 from ..crashes.reasons import same_reason
 
-__all__ = ["Spent", "Trials"]
+__all__ = ["BudgetSpent", "CandidateRunner"]
 
 SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 """The kinds of evidence whose runs take ten seconds or more, and the number of such runs that ends shrinking."""
@@ -27,11 +27,11 @@ SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 _Item = TypeVar("_Item")
 
 
-class Spent(Exception):  # noqa: N818
+class BudgetSpent(Exception):  # noqa: N818
     """Shrinking must end, because the run budget is used up or a stop was requested."""
 
 
-class Trials:
+class CandidateRunner:
     """The candidate runner of the shrinker.  `_kept` is the latest run that failed in the same way, initially the original."""
 
     def __init__(
@@ -115,11 +115,11 @@ class Trials:
         return any(verdict_of(prop, history).signature == self._signature for prop in alike)
 
     def _spend(self) -> None:
-        """Count one run against the budget.  Raise `Spent` if the budget is used up or a stop was requested."""
+        """Count one run against the budget.  Raise `BudgetSpent` if the budget is used up or a stop was requested."""
         if self._stop():
-            raise Spent
+            raise BudgetSpent
         if self.runs >= self._budget or self._slow_left <= 0:
-            raise Spent
+            raise BudgetSpent
         self.runs += 1
 
     def _delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], *, least: int = 1) -> None:

@@ -12,7 +12,7 @@ The steps are:
 
 - Reduction: remove noise and actions without effect (`idle_actions.py`).  Then apply delta debugging (Zeller and Hildebrandt's ddmin, with
   complements only), also under other settings and with faults armed late (`arming.py`).
-- Torn writes: keep only a few calls around a power loss (`losses` in `resample.py`).
+- Torn writes: keep only a few calls around a power loss (`torn_write_candidates` in `resample.py`).
 - Evolutionary search (`evolve.py`), while more than six actions or any noise remains.  Several independent searches alternate with the
   other steps.
 - Long outages (`outages.py`) in place of all faults and noise, after each search that made no progress.
@@ -38,7 +38,7 @@ from itertools import islice
 
 import msgspec
 
-from ...properties._support.gc_control import settled
+from ...properties._support.gc_control import gc_frozen
 from ...sim.faults import Kill, PowerLoss
 from ...sim.faults.disk import Scar
 from ...sim.record import Record, Strike
@@ -47,18 +47,27 @@ from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import LINGER, Session, run
 from ...sim.targeting import UNSYNCED
 from ...sim.trace import TraceEvent
-from ..calibration import Crossing, crossed
+from ..calibration import InjectionPoint, injection_point_hits
 from ..generate import fault_mix
-from .arming import armed_late
-from .denoise import faults_for, other_moments, other_times, quiet, slow_parts, slowed, troubled
+from .arming import arm_late
+from .denoise import add_slow_component, disturb_calls, faults_for, shift_all_actions, shift_one_action, slow_parts, without_noise
 from .evolve import Population
 from .idle_actions import without_idle
-from .ordering import READABLE, load, noisy, size
+from .ordering import READABLE, has_noise, load, size
 from .outages import one_call_each, outage
-from .resample import CROSSED, Blow, Clues, far_apart, losses, named_calls, probe, sketch
-from .resample_tail import ending
-from .runner import Spent, Trials
-from .simplify import lulls, moved, pinned, renumbered, simpler_actions, time_of, variant, without_life
+from .resample import (
+    CROSSED,
+    Clues,
+    InjectedFault,
+    draw_spaced_faults,
+    named_calls,
+    repeat_decisive_call,
+    resample_schedule,
+    torn_write_candidates,
+)
+from .resample_tail import draw_tail
+from .runner import BudgetSpent, CandidateRunner
+from .simplify import arm_at_injection, gaps_between_events, move_action, renumber_unique, simpler_actions, time_of, variant, without_crash
 from .swap import exchanges, recurrences, reorderings
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
@@ -88,7 +97,7 @@ FAR_APART = 200
 """The number of candidates with widely spaced faults in one step."""
 
 TROUBLED = 300
-"""The number of `troubled` candidates in one step.  A round has up to four such steps."""
+"""The number of `disturb_calls` candidates in one step.  A round has up to four such steps."""
 
 ENDINGS = 400
 """The number of tail resamples in one round."""
@@ -153,7 +162,7 @@ class Shrunk(msgspec.Struct, frozen=True):
         return len(self.schedule.actions)
 
 
-class Shrinker(Trials):
+class Shrinker(CandidateRunner):
     """The shrinker for one failing run.
 
     To add a time limit, set the attribute `late` to a function that returns True when the time is up.  Without one, the result does not
@@ -181,7 +190,7 @@ class Shrinker(Trials):
         super().__init__(scenario, record, budget=BUDGET if budget is None else budget, each=each, stop=lambda: stop() or self.late())
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
-        self._traced: tuple[Schedule, list[tuple[TraceEvent, Crossing]]] | None = None
+        self._traced: tuple[Schedule, list[tuple[TraceEvent, InjectionPoint]]] | None = None
         self._before = record.schedule
         self._checkpoints: list[Record] = []
         self._first = first
@@ -193,7 +202,7 @@ class Shrinker(Trials):
 
     def shrink(self) -> Shrunk:
         """Run all passes until none of them makes progress, or until the budget is spent."""
-        with settled():
+        with gc_frozen():
             return self._shrink()
 
     def _shrink(self) -> Shrunk:
@@ -210,7 +219,7 @@ class Shrinker(Trials):
                 # Until the schedule is readable, simpler details do not start a new round, whose searches would delay the later steps.
                 begins = load(self._now) < load(before.schedule) or (not stalled and self._readable)
                 place = 0 if begins else place + 1
-        except Spent:
+        except BudgetSpent:
             ended = True
         self._kept, self._checkpoints = self.best, []
         cut_short = self._slow_left <= 0
@@ -324,7 +333,7 @@ class Shrinker(Trials):
 
     def _try_torn_writes(self) -> None:
         """Try short schedules around the last power loss that found unsynced data."""
-        any(map(self._try_resampled, losses(self._clues())))
+        any(map(self._try_resampled, torn_write_candidates(self._clues())))
 
     def _denoise_cheaply(self) -> None:
         """Try to replace the noise with explicit faults.  This is the cheap variant for long schedules."""
@@ -368,7 +377,7 @@ class Shrinker(Trials):
         """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
         if not self._noisy:
             return
-        calm = quiet(self._now)
+        calm = without_noise(self._now)
         if self._try(calm) or any(self._try(variant(calm, number, self._scenario)) for number in range(VARIANTS)):
             return
         for sort in Noise.__struct_fields__:
@@ -410,13 +419,13 @@ class Shrinker(Trials):
         independent.
         """
         strikes = {strike.action: strike for strike in self._kept.strikes}
-        actions = tuple(pinned(action, strikes.get(place)) for place, action in enumerate(self._now.actions))
+        actions = tuple(arm_at_injection(action, strikes.get(place)) for place, action in enumerate(self._now.actions))
         late = self._now.replace(actions=tuple(sorted(actions, key=time_of)))
         if late == self._now or self._speculate(late, self._delete_actions):
             return
         # A boundary can be hit several times at one instant, so retry with exact ordinals.
         self._spend()
-        self._speculate(armed_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
+        self._speculate(arm_late(self._now, self._scenario, self._kept.strikes), self._delete_actions)
 
     def _probe(self) -> None:
         """On a long schedule, try repeating the decisive call and deleting large chunks.  Either may save most of the work."""
@@ -424,7 +433,7 @@ class Shrinker(Trials):
             return
         if named_calls(self._kept):
             clues = self._clues()
-            any(self._try_resampled(probe(clues, self._scenario, number)) for number in range(PROBES))
+            any(self._try_resampled(repeat_decisive_call(clues, self._scenario, number)) for number in range(PROBES))
         self._delete_parts(PARTS)
 
     def _delete_parts(self, parts: int) -> None:
@@ -435,21 +444,21 @@ class Shrinker(Trials):
         """Try a slice of candidates with widely spaced faults.  Few of them fail and they shrink differently, so all are tried."""
         clues = self._clues()
         for number in range(first, first + FAR_APART * bool(clues.blows)):
-            self._try_resampled(far_apart(clues, self._scenario, number))
+            self._try_resampled(draw_spaced_faults(clues, self._scenario, number))
 
     def _disturb_calls(self, first: int = 0) -> None:
         """Try to replace the noise with faults that disturb some hosts around each call."""
         if self._noisy:
             now, places = self._now, tuple(dict.fromkeys(crossing for _, crossing in self._crossed()))
-            any(self._try_resampled(troubled(now, self._scenario, places, number)) for number in range(first, first + TROUBLED))
+            any(self._try_resampled(disturb_calls(now, self._scenario, places, number)) for number in range(first, first + TROUBLED))
 
     def _resample_tail(self, first: int = 0) -> None:
         """Try a slice of tail resamples, while the schedule is long or noisy."""
         number = first
         while (len(self._now.actions) > SEVERAL or self._noisy) and number < first + SLICE:
-            drawn = ending(self._kept, number)
+            drawn = draw_tail(self._kept, number)
             if self._noisy and number % 2:
-                drawn = slowed(drawn, self._now, self._scenario, number)
+                drawn = add_slow_component(drawn, self._now, self._scenario, number)
             number = first if self._try_resampled(drawn) else number + 1
 
     def _resample_count(self) -> int:
@@ -461,9 +470,9 @@ class Shrinker(Trials):
         """Try a slice of resampled schedules, until one leads to a smaller schedule."""
         clues, record, left = self._clues(), self._kept, len(self._now.actions)
         ways: list[Callable[[int], Schedule]] = [
-            lambda number: other_moments(record.schedule, number, without=number % left),
-            lambda number: sketch(clues, self._scenario, number),
-            lambda number: ending(record, number),
+            lambda number: shift_all_actions(record.schedule, number, without=number % left),
+            lambda number: resample_schedule(clues, self._scenario, number),
+            lambda number: draw_tail(record, number),
         ][: 2 if left <= FEW else 3]
         drawn = (ways[number % len(ways)](number // len(ways)) for number in range(first, min(first + SLICE, self._resample_count())))
         # A large candidate fails more often, but rarely shrinks below a schedule that is already tiny.
@@ -503,7 +512,7 @@ class Shrinker(Trials):
 
     @property
     def _noisy(self) -> bool:
-        return noisy(self._now)
+        return has_noise(self._now)
 
     @property
     def _readable(self) -> bool:
@@ -517,7 +526,7 @@ class Shrinker(Trials):
         """Collect the clues for resampling from the current failing run."""
         struck = ((place, action, self._strike(place)) for place, action in enumerate(self._now.actions))
         blows = tuple(
-            Blow(action, strike.hosts[0], self._crossed_before(place), _lost_nothing(strike))
+            InjectedFault(action, strike.hosts[0], self._crossed_before(place), _lost_nothing(strike))
             for place, action, strike in struck
             if isinstance(action, Inject) and strike is not None
         )
@@ -545,7 +554,7 @@ class Shrinker(Trials):
     def _replace_noise(self) -> bool:
         """Try to replace the noise with one fault or with other timings.  Return True on success."""
         now = self._now
-        forms = (slow_parts(now, self._scenario), other_times(now), (other_moments(now, number) for number in range(MOMENTS)))
+        forms = (slow_parts(now, self._scenario), shift_one_action(now), (shift_all_actions(now, number) for number in range(MOMENTS)))
         return any(self._try(form) for several in forms for form in several)
 
     def _anchor(self) -> None:
@@ -604,27 +613,27 @@ class Shrinker(Trials):
         """Return the injection of the action at index `place`, or None if it hit no host."""
         return next((s for s in self._kept.strikes if s.action == place and s.struck and s.hosts), None)
 
-    def _crossed_before(self, place: int) -> tuple[Crossing, ...]:
+    def _crossed_before(self, place: int) -> tuple[InjectionPoint, ...]:
         """Return the last injection points that the target of action `place` reached before the fault, latest first."""
         strike = self._strike(place)
         if strike is None:
             return ()
-        found: dict[str, Crossing] = {}
+        found: dict[str, InjectionPoint] = {}
         for event, crossing in reversed(self._crossed()):
             if event.index < strike.index and event.host == strike.hosts[0] and len(found) < ANCHORS:
                 found.setdefault(crossing.event, crossing)
         return tuple(found.values())
 
-    def _crossed(self) -> list[tuple[TraceEvent, Crossing]]:
+    def _crossed(self) -> list[tuple[TraceEvent, InjectionPoint]]:
         """Return all hits on injection points in the current schedule's run.  Cost: one traced run per schedule."""
         if self._traced is None or self._traced[0] != self._now:
             self._spend()
             trace = run(self._now, self._scenario, trace=True).trace or ()
             self._each()
-            self._traced = self._now, list(crossed(trace, self._scenario))
+            self._traced = self._now, list(injection_point_hits(trace, self._scenario))
         return self._traced[1]
 
-    def _ordinal(self, place: int, crossing: Crossing, since: float) -> int:
+    def _ordinal(self, place: int, crossing: InjectionPoint, since: float) -> int:
         """Count the target's hits on `crossing` between the time `since` and the fault at index `place`.  Return at least 1."""
         strike = self._strike(place)
         assert strike is not None
@@ -673,7 +682,7 @@ class Shrinker(Trials):
         for place in reversed(range(len(self._now.actions))):
             strike = self._strike(place)
             if strike is not None and self._now.overrides:
-                self._try(without_life(self._now, place, self._kept.strikes))
+                self._try(without_crash(self._now, place, self._kept.strikes))
 
     def _inject_between_events(self) -> None:
         """Remove the noise, and try each fault in the gaps between its target's events, where no boundary exists."""
@@ -684,7 +693,7 @@ class Shrinker(Trials):
             strike = self._strike(place)
             if strike is None or not isinstance(action, Inject):
                 continue
-            calm = quiet(self._now).replace(actions=(*actions[:place], *actions[place + 1 :]))
+            calm = without_noise(self._now).replace(actions=(*actions[:place], *actions[place + 1 :]))
             self._spend()
             trace = run(calm, self._scenario, trace=True).trace or ()
             self._each()
@@ -692,7 +701,7 @@ class Shrinker(Trials):
             fault = action.fault
             if hasattr(fault, "target"):
                 fault = msgspec.structs.replace(fault, target=strike.hosts[0])
-            for lull in islice(lulls(trace, strike.hosts[0], since), LULLS):
+            for lull in islice(gaps_between_events(trace, strike.hosts[0], since), LULLS):
                 if self._try(calm.replace(actions=tuple(sorted((*calm.actions, Inject(lull, fault)), key=time_of)))):
                     return
 
@@ -706,7 +715,7 @@ class Shrinker(Trials):
                 if self._try(self._with(place, simpler)):
                     break
         self._merge_clients()
-        self._try(renumbered(self._now, self._scenario))
+        self._try(renumber_unique(self._now, self._scenario))
 
     def _with(self, place: int, action: Action) -> Schedule:
         actions = list(self._now.actions)
@@ -735,15 +744,15 @@ class Shrinker(Trials):
         if not actions:
             return
         for step in (0.1, 0.05):
-            even = tuple(moved(a, round(step * (place + 1), 3)) for place, a in enumerate(actions))
+            even = tuple(move_action(a, round(step * (place + 1), 3)) for place, a in enumerate(actions))
             if even == actions or self._try(self._now.replace(actions=even)):
                 return
         for start in (0.0, 1.0):  # one jump, because intermediate times may have more digits and be rejected
-            earlier = tuple(moved(a, round(a.at - actions[0].at + start, 4)) for a in actions)
+            earlier = tuple(move_action(a, round(a.at - actions[0].at + start, 4)) for a in actions)
             if start < actions[0].at and self._try(self._now.replace(actions=earlier)):
                 break
         for digits in (0, 1, 2, 3):
-            rounded = tuple(sorted((moved(a, round(a.at, digits)) for a in self._now.actions), key=time_of))
+            rounded = tuple(sorted((move_action(a, round(a.at, digits)) for a in self._now.actions), key=time_of))
             if self._try(self._now.replace(actions=rounded)):
                 break
         for place in range(len(self._now.actions)):
@@ -762,7 +771,7 @@ class Shrinker(Trials):
             if shift <= 0.0005:
                 return
             actions = self._now.actions
-            earlier = tuple(a if i < place else moved(a, round(max(a.at - shift, before), 4)) for i, a in enumerate(actions))
+            earlier = tuple(a if i < place else move_action(a, round(max(a.at - shift, before), 4)) for i, a in enumerate(actions))
             if self._try(self._now.replace(actions=earlier)):
                 return
 
@@ -770,7 +779,7 @@ class Shrinker(Trials):
         actions = self._now.actions
         low = actions[place - 1].at if place else 0.0
         high = actions[place + 1].at if place + 1 < len(actions) else at
-        return low <= at <= high and self._try(self._with(place, moved(actions[place], at)))
+        return low <= at <= high and self._try(self._with(place, move_action(actions[place], at)))
 
 
 def _lost_nothing(strike: Strike) -> bool:

@@ -17,7 +17,16 @@ from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Overr
 from ...sim.trace import TraceEvent
 
 __all__ = [
-    "lulls", "moved", "pinned", "renumbered", "simpler_actions", "simpler_faults", "stretched", "time_of", "variant", "without_life",
+    "arm_at_injection",
+    "gaps_between_events",
+    "move_action",
+    "renumber_unique",
+    "scale_duration",
+    "simpler_actions",
+    "simpler_faults",
+    "time_of",
+    "variant",
+    "without_crash",
     "without_repeats",
 ]  # fmt: skip
 
@@ -36,11 +45,11 @@ def variant(schedule: Schedule, number: int, scenario: type[Scenario]) -> Schedu
         schedule = schedule.replace(settings=settings)
     if number % 3 == 2:
         stretch = random.choice([0.5, 2.0])
-        schedule = schedule.replace(actions=tuple(stretched(action, stretch) for action in schedule.actions))
+        schedule = schedule.replace(actions=tuple(scale_duration(action, stretch) for action in schedule.actions))
     return schedule.replace(seed=number)
 
 
-def pinned(action: Action, strike: Strike | None) -> Action:
+def arm_at_injection(action: Action, strike: Strike | None) -> Action:
     """Return a boundary fault armed at the time when it fired, with the target `any` resolved.  Return other actions unchanged."""
     if not isinstance(action, Inject) or action.boundary is None or strike is None:
         return action
@@ -67,7 +76,7 @@ def simpler_actions(action: Action) -> Iterator[Action]:
         yield Inject(action.at, fault, boundary)
 
 
-def renumbered(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
+def renumber_unique(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the schedule with its `unique` arguments renumbered from 1 in call order."""
     numbers = count(1)
     specs = scenario.operations()
@@ -75,7 +84,7 @@ def renumbered(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     return schedule.replace(actions=actions)
 
 
-def without_life(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
+def without_crash(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
     """Return the schedule without the crash at index `place`, with the incarnations in later noise decisions renumbered.
 
     Return the schedule unchanged if that action did not crash a host.
@@ -128,7 +137,7 @@ def _with_unique(action: Action, specs: Mapping[str, OperationSpec], change: Cal
     return msgspec.structs.replace(action, arguments=changed)
 
 
-def stretched(action: Action, factor: float) -> Action:
+def scale_duration(action: Action, factor: float) -> Action:
     """Return a fault with its duration multiplied by `factor`.  Return a call unchanged."""
     if isinstance(action, Call):
         return action
@@ -136,12 +145,12 @@ def stretched(action: Action, factor: float) -> Action:
     return Inject(action.at, msgspec.structs.replace(action.fault, duration=duration), action.boundary)
 
 
-def moved(action: Action, at: float) -> Action:
+def move_action(action: Action, at: float) -> Action:
     """Return a copy of the action at the virtual time `at`."""
     return msgspec.structs.replace(action, at=at)
 
 
-def lulls(trace: Sequence[TraceEvent], host: str, since: float) -> Iterator[float]:
+def gaps_between_events(trace: Sequence[TraceEvent], host: str, since: float) -> Iterator[float]:
     """Yield the midpoints between consecutive events of a host, from the time `since` on."""
     times = sorted({event.time for event in trace if event.host == host and event.time >= since})
     return (round((time + later) / 2, 4) for time, later in pairwise(times) if later - time > SHORTEST_LULL)

@@ -13,15 +13,15 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
-from ...sim.mix import drawn
+from ...sim.mix import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, unique
 from ...sim.schedule import Action, Call, Inject, Schedule
-from ..generate import pooled
+from ..generate import draw_argument
 from .ordering import DIGITS
-from .simplify import moved
+from .simplify import move_action
 
-__all__ = ["exchanges", "recurrences", "redrawn", "reorderings"]
+__all__ = ["exchanges", "recurrences", "redraw_action", "reorderings"]
 
 APART = 0.1
 """The gap between two actions of a reordered schedule, in virtual seconds."""
@@ -39,7 +39,7 @@ def exchanges(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Schedule
     for number in range(DRAWS):
         for place in reversed(range(len(actions))):
             random = Random(keyed_integer(schedule.seed, "exchange", place, number))
-            other = redrawn(actions[place], schedule, scenario, random, largest=not number)
+            other = redraw_action(actions[place], schedule, scenario, random, largest=not number)
             if other != actions[place]:
                 for gone in range(len(actions)):
                     if gone != place:
@@ -54,7 +54,7 @@ def recurrences(schedule: Schedule) -> Iterator[Schedule]:
         if isinstance(action, Inject):
             first = msgspec.structs.replace(action, fault=msgspec.structs.replace(action.fault, duration=SHORT))
             for gap in GAPS:
-                later = (moved(one, round(one.at + gap, DIGITS)) for one in actions[place:])
+                later = (move_action(one, round(one.at + gap, DIGITS)) for one in actions[place:])
                 yield schedule.replace(actions=(*actions[:place], first, *later))
 
 
@@ -68,10 +68,12 @@ def reorderings(schedule: Schedule) -> Iterator[Schedule]:
             for to in range(len(rest)):
                 if to not in (place, place - 1):  # swapping two neighbours needs only one of the two moves
                     order = (*others[:to], action, *others[to:])
-                    yield schedule.replace(actions=tuple(moved(one, round(APART * number, DIGITS)) for number, one in enumerate(order, 1)))
+                    yield schedule.replace(
+                        actions=tuple(move_action(one, round(APART * number, DIGITS)) for number, one in enumerate(order, 1))
+                    )
 
 
-def redrawn(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:
+def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:
     """Return the action with new arguments or fault parameters.  Its time, client, target and duration stay the same.
 
     With `largest`, each argument of a call takes the last of its listed values instead of a random one.
@@ -81,13 +83,13 @@ def redrawn(action: Action, schedule: Schedule, scenario: type[Scenario], random
         free = {name: description for name, description in described.items() if description is not unique}
         arguments = {name: _last(description, action.arguments[name]) for name, description in free.items()}
         if not largest:
-            arguments = {name: pooled(random, description) for name, description in free.items()}
+            arguments = {name: draw_argument(random, description) for name, description in free.items()}
         return msgspec.structs.replace(action, arguments={**action.arguments, **arguments})
     fault = action.fault
     kind = next((kind for kind in scenario.mutant(schedule.mutant).faults if kind[0] == fault.kind()), None)
     if kind is None:
         return action
-    fresh = drawn(kind, random, scenario.cast())
+    fresh = draw_from_mix(kind, random, scenario.cast())
     if type(fresh) is not type(fault):
         return action
     same = {name: getattr(fault, name) for name in ("target", "duration") if hasattr(fault, name)}

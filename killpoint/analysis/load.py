@@ -12,7 +12,7 @@ from itertools import count
 from math import ceil
 from random import Random
 
-from ..explore.arguments import pooled
+from ..explore.arguments import draw_argument
 from ..sim.noise import keyed_integer
 from ..sim.scenario import CLIENTS, Scenario, ScenarioError, unique
 from ..sim.schedule import Call, Inject, Schedule
@@ -55,5 +55,7 @@ class Load:
         random, fresh = Random(keyed_integer(seed, "load")), count(1)
         for number in range(ceil(until * self.rate)):
             (spec,) = random.choices(specs, [spec.weight for spec in specs])
-            arguments = {name: next(fresh) if source is unique else pooled(random, source) for name, source in spec.arguments.items()}
+            arguments = {
+                name: next(fresh) if source is unique else draw_argument(random, source) for name, source in spec.arguments.items()
+            }
             yield Call(round(number / self.rate, 6), f"c{number % clients + 1}", spec.name, arguments)

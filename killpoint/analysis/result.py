@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from ..report.formatting import clean, counted
+from ..report.formatting import clean, format_count
 from ..run import Run
 from ..sim.scenario import Scenario
 from ..sim.session import run
@@ -79,7 +79,7 @@ class Sample:
         """
         number = _run_number(row)
         if number not in self._digests:
-            raise LookupError(f"the sample has no run {number}; its {counted(len(self._digests), 'run')} are listed in `runs`")
+            raise LookupError(f"the sample has no run {number}; its {format_count(len(self._digests), 'run')} are listed in `runs`")
         record = run(self._plan.generate(number).schedule, self.scenario, trace=True)
         if record.digest != self._digests[number]:
             cause = "The scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
@@ -108,20 +108,21 @@ class Sample:
     def __str__(self) -> str:
         runs, plan = self.runs, self._plan
         name = plan.scenario.label() + (f" with {plan.mutant}" if plan.mutant else "")
-        size = counted(len(runs), "run") + (f" of {self.requested:,} (interrupted)" if self.interrupted else "")
+        size = format_count(len(runs), "run") + (f" of {self.requested:,} (interrupted)" if self.interrupted else "")
         statuses = ", ".join(f"{(runs['status'] == status).sum():,} {status}" for status in ("valid", "invalid", "unknown"))
         load = "" if self.load is None else f" at {self.load:g} calls/s"
         lines = [
             f"{name}, seed {plan.seed}: {size}; {statuses}",
-            f"{counted(len(self.operations), 'operation')}{load} ({runs['ok'].sum():,} ok), {counted(len(self.skipped), 'call')} skipped",
-            f"{counted(runs['faults'].sum(), 'fault')}, {runs['duration'].sum():,.0f} virtual seconds",
+            f"{format_count(len(self.operations), 'operation')}{load} ("
+            f"{runs['ok'].sum():,} ok), {format_count(len(self.skipped), 'call')} skipped",
+            f"{format_count(runs['faults'].sum(), 'fault')}, {runs['duration'].sum():,.0f} virtual seconds",
         ]
         for (prop, kind), group in runs[runs["failed"]].fillna({"kind": ""}).groupby(["property", "kind"]):
-            lines.append(f"{prop} fails ({kind}) in {counted(len(group), 'run')}, first in run {group['run'].iloc[0]}")
+            lines.append(f"{prop} fails ({kind}) in {format_count(len(group), 'run')}, first in run {group['run'].iloc[0]}")
         return "\n".join(map(clean, lines))
 
     def __repr__(self) -> str:
-        return f"<Sample of {self.scenario.label()}: {counted(len(self.runs), 'run')}, {self.runs['failed'].sum():,} failed>"
+        return f"<Sample of {self.scenario.label()}: {format_count(len(self.runs), 'run')}, {self.runs['failed'].sum():,} failed>"
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"

@@ -11,7 +11,7 @@ from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.validation import validated
+from ..sim.validation import first_scenario_problem
 from .frames import require
 from .load import Load
 from .plan import Plan, Rows
@@ -92,7 +92,7 @@ def _resolve(scenario: type[Scenario] | str, mutant: str | None) -> tuple[type[S
     kind = find_scenario(scenario) if isinstance(scenario, str) else scenario
     if not (isinstance(kind, type) and issubclass(kind, Scenario)):
         raise TypeError(f"sample takes a Scenario class or its name, not {kind!r}")
-    if (problem := validated(kind.mutant(mutant))) is not None:
+    if (problem := first_scenario_problem(kind.mutant(mutant))) is not None:
         raise ScenarioError(problem)
     return kind, scenario if isinstance(scenario, str) else reference_to(kind)
 

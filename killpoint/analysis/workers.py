@@ -19,10 +19,10 @@ from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from types import FrameType
 
-from ..explore.campaign.check_timeout import Patience, listening, longest
-from ..explore.campaign.sampling_timer import ticking
-from ..properties._support.gc_control import settled
-from ..properties._support.interruption import watching
+from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ..explore.campaign.sampling_timer import sample_main_thread
+from ..properties._support.gc_control import gc_frozen
+from ..properties._support.interruption import check_watcher
 from ..sim.interpose.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
 from ..sim.user_errors import AuthorError
@@ -58,11 +58,11 @@ def interruptible() -> Iterator[Callable[[], bool]]:
 
     handles = threading.current_thread() is threading.main_thread() and callable(signal.getsignal(signal.SIGINT))
     handler = signal.signal(signal.SIGINT, request) if handles else None
-    stop, watching.stop = watching.stop, requested.is_set
+    stop, check_watcher.stop = check_watcher.stop, requested.is_set
     try:
         yield requested.is_set
     finally:
-        watching.stop = stop
+        check_watcher.stop = stop
         if handles:
             signal.signal(signal.SIGINT, handler)
 
@@ -73,17 +73,17 @@ def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Gener
     Raises:
         WorkerError: a worker died, or its result cannot be sent to this process.
     """
-    rebind_imported_names()  # before `settled` hides the modules' objects from the collector
+    rebind_imported_names()  # before `gc_frozen` hides the modules' objects from the collector
     gc.collect()
-    with settled():
+    with gc_frozen():
         yield from _in_workers(plan, runs, min(jobs, runs), stop) if jobs > 1 else _in_this_process(plan, runs, stop)
 
 
 @contextmanager
 def _time_limit() -> Iterator[None]:
     """Leave a property undecided if it takes too long on one run, as `killpoint explore` does."""
-    patience = Patience(lambda _line: None, limit=longest())
-    with listening(patience), ticking(patience.look):
+    patience = CheckTimer(lambda _line: None, limit=check_time_limit())
+    with monitor_checks(patience), sample_main_thread(patience.look):
         yield
 
 
@@ -93,7 +93,7 @@ def _in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterato
             if stop():
                 return
             rows = plan.rows(number)
-            if not watching.stopped:  # else the interrupt cut a check short, and the verdicts are not those of a replay
+            if not check_watcher.stopped:  # else the interrupt cut a check short, and the verdicts are not those of a replay
                 yield rows
 
 
@@ -158,7 +158,7 @@ def _receive(pipe: Connection, process: BaseProcess, number: int) -> Rows:
 def _serve(plan: Plan, pipe: Connection, inherited: list[Connection]) -> None:
     """Answer run numbers until the parent closes the pipe or dies."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the whole process group, and the parent handles it
-    watching.stop = lambda: False
+    check_watcher.stop = lambda: False
     for other in inherited:
         other.close()
     with suppress(EOFError, ConnectionError), _time_limit():

@@ -25,6 +25,7 @@ __all__ = [
     "TRANSACTIONS",
     "Configurable",
     "UnknownModelError",
+    "find_typos",
     "fitting",
     "functions_known",
     "functions_of",
@@ -32,7 +33,6 @@ __all__ = [
     "models",
     "none_fits",
     "options_of",
-    "slips",
 ]
 
 Configurable: TypeAlias = "Any"
@@ -128,7 +128,7 @@ ALIKE = 0.8
 """The difflib similarity from which a name counts as a typo: `aquire` matches `acquire`, but `head` does not match `read`."""
 
 
-def slips(functions: Iterable[str], names: Iterable[str]) -> dict[str, str]:
+def find_typos(functions: Iterable[str], names: Iterable[str]) -> dict[str, str]:
     """Map each function that looks like a typo of one of the named models' functions to the intended name."""
     asked = sorted({function for name in names for function in functions_known(name) or ()})
     known = {*asked, *(function for name in BUILT_IN for function in functions_known(name) or ())}

@@ -11,19 +11,19 @@ from collections.abc import Sequence
 from ..properties._support.interruption import Interrupted
 from ..properties.history import FAIL, Operation
 from ..properties.linearizability.checker import Linearizable, parts_of
-from ..properties.linearizability.first_invalid_prefix import first_wrong, until
+from ..properties.linearizability.first_invalid_prefix import find_first_invalid_event, history_prefix
 from ..properties.linearizability.specialized import conflict
 from ..properties.linearizability.specialized.result import NONE, Conflict, returned
 from ..properties.verdict import Status, Verdict
 from .limits import Limits
 
-__all__ = ["at_first"]
+__all__ = ["narrow_to_first_violation"]
 
 MAX_RECHECKED = 600_000
 """The most operations to recheck, about half a second of work.  A very long history may therefore report a later violation."""
 
 
-def at_first(verdict: Verdict, prop: Linearizable, operations: Sequence[Operation], limits: Limits) -> Verdict:
+def narrow_to_first_violation(verdict: Verdict, prop: Linearizable, operations: Sequence[Operation], limits: Limits) -> Verdict:
     """Return the verdict for the shortest invalid prefix of an invalid history, or `verdict` if none is found in time."""
 
     def judge(beginning: Sequence[Operation]) -> Conflict | None:
@@ -37,12 +37,14 @@ def at_first(verdict: Verdict, prop: Linearizable, operations: Sequence[Operatio
         return None if found is None or found.deepest is not None else found
 
     try:
-        end = first_wrong(operations, judge, MAX_RECHECKED, max(verdict.evidence.events, default=None) if verdict.evidence else None)
+        end = find_first_invalid_event(
+            operations, judge, MAX_RECHECKED, max(verdict.evidence.events, default=None) if verdict.evidence else None
+        )
         if end is None:
             return verdict
         # Drop operations that failed later.  The prefix would show them as pending, which would mislead the reader.
         failed = {one.id for one in operations if one.outcome is FAIL and returned(one) > end}
-        known = [one for one in until(operations, end, inclusive=True) if one.id not in failed]
+        known = [one for one in history_prefix(operations, end, inclusive=True) if one.id not in failed]
         earlier = prop.judge(known, limits.expired, fast=True, whole=operations)
     except Interrupted as stop:
         stop.heard = True

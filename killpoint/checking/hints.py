@@ -16,20 +16,29 @@ from ..properties._support.interruption import Interrupted
 from ..properties.history import Operation, Outcome, Value, clients_of, render
 from ..properties.isolation import Isolation
 from ..properties.linearizability.checker import Linearizable
-from ..properties.linearizability.specialized.multi_register import unwritten
+from ..properties.linearizability.specialized.multi_register import find_unwritten_reads
 from ..properties.linearizability.specialized.register import NEVER_WRITTEN
 from ..properties.linearizability.specialized.result import NEVER_ADDED, NEVER_PUT, returned
 from ..properties.models.counter import SIGNS, Counter
 from ..properties.models.independent import Independent
 from ..properties.models.kv import KeyValue, Mutex
 from ..properties.models.registers import UNKNOWN, CasRegister, MultiRegister, Register
-from ..properties.readers.field_names import ASKING
+from ..properties.readers.field_names import QUERY_FUNCTIONS
 from ..properties.specification import Specification
 from ..properties.verdict import Status, Verdict
 from .limits import Limits
-from .request import spelled
+from .request import format_option
 
-__all__ = ["advised", "begun", "but", "doubted", "mistyped", "overlooked", "unanswered", "unread"]
+__all__ = [
+    "add_counter_result_hint",
+    "add_ignored_data_hint",
+    "add_initial_value_hint",
+    "add_missing_result_hint",
+    "add_shared_client_hint",
+    "add_type_mismatch_hint",
+    "add_unwritten_value_hint",
+    "append_hint",
+]
 
 WRITES = frozenset({"append", "cas", "put", "write"})
 
@@ -44,7 +53,7 @@ BASE_STEPS, STEPS_PER_OPERATION = 50_000, 10
 """The step budget of a search that tests a hint: a fixed part, and a part per operation."""
 
 
-def advised(verdict: Verdict, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
+def add_unwritten_value_hint(verdict: Verdict, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
     """Add a hint to an invalid verdict if it reports an unwritten value that a recording mistake would explain."""
     evidence = verdict.evidence
     if evidence is None or not evidence.operations:
@@ -77,7 +86,7 @@ def advised(verdict: Verdict, specification: Specification, operations: Sequence
     return msgspec.structs.replace(verdict, evidence=msgspec.structs.replace(evidence, lines=(*told, f"({advice})")))
 
 
-def begun(verdict: Verdict, prop: Isolation, operations: Sequence[Operation]) -> Verdict:
+def add_initial_value_hint(verdict: Verdict, prop: Isolation, operations: Sequence[Operation]) -> Verdict:
     """Suggest the `initial` option for an invalid `rw-register` history whose reads return a single unwritten value."""
     if verdict.status is not Status.INVALID or prop.workload != "rw-register" or prop.initial_value is not None:
         return verdict
@@ -86,11 +95,15 @@ def begun(verdict: Verdict, prop: Isolation, operations: Sequence[Operation]) ->
     nowhere = {value for key, value in read if value is not None and (key, value) not in written}
     if len(nowhere) != 1 or type(value := nowhere.pop()) not in (int, str):
         return verdict
-    other, option = replace(prop, initial_value=value).judge(operations), spelled("initial", value)
+    other, option = replace(prop, initial_value=value).judge(operations), format_option("initial", value)
     if other.status is Status.VALID:
-        return but(verdict, f"{OPTION.format(option)} in all registers")
+        return append_hint(verdict, f"{OPTION.format(option)} in all registers")
     same = other.reason == verdict.reason
-    return verdict if same else but(verdict, f"if all registers held {render(value)} at the beginning, say so with the option {option}")
+    return (
+        verdict
+        if same
+        else append_hint(verdict, f"if all registers held {render(value)} at the beginning, say so with the option {option}")
+    )
 
 
 def _parts(transaction: Value) -> list[tuple[Value, ...]]:
@@ -108,7 +121,7 @@ def _unwritten_values(found: Operation, lines: Sequence[str]) -> Iterator[tuple[
                 yield value, line
 
 
-def doubted(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
+def add_shared_client_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
     """Add a hint to the verdict on an owned lock if two processes use the same client name.
 
     They may be threads of one client.  But the name may also be the lock's, which would change the verdict.
@@ -122,30 +135,30 @@ def doubted(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
         # Jepsen gives a client a new process number after an unknown outcome, so such a pair is not suspicious.
         if first != process and not last[first].pending:
             who = f"{last[first].who} and {last[process].who} both call as the client {render(name)}"
-            return but(verdict, f"{who}; if that is the name of a lock, it belongs in the field `key`")
+            return append_hint(verdict, f"{who}; if that is the name of a lock, it belongs in the field `key`")
     return verdict
 
 
-def overlooked(verdict: Verdict, specification: Specification, operations: Sequence[Operation]) -> Verdict:
+def add_ignored_data_hint(verdict: Verdict, specification: Specification, operations: Sequence[Operation]) -> Verdict:
     """Add a hint about data that a multi-register, mutex or counter specification ignores or has to assume."""
     if isinstance(specification, MultiRegister) and verdict.status is Status.VALID and specification.initial_value is UNKNOWN:
         known = dict(specification.initial_values)
-        found = (pair for _one, *pair in unwritten(specification, operations) if pair[1] is not None and pair[0] not in known)
+        found = (pair for _one, *pair in find_unwritten_reads(specification, operations) if pair[1] is not None and pair[0] not in known)
         if pair := next(found, None):
             said = f"nobody wrote {render(pair[1])} to {render(pair[0])}, so it is assumed to be the initial value"
-            return but(verdict, f"{said}; use the option initial=nil if the registers began empty")
+            return append_hint(verdict, f"{said}; use the option initial=nil if the registers began empty")
     if isinstance(specification, Mutex) and verdict.status is Status.INVALID:
         if any(one.ok and type(one.result) is int and one.result == 0 for one in operations if one.function == "acquire"):
-            return but(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
+            return append_hint(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
         names = dict.fromkeys(one.argument for one in operations if one.argument is not None)
         if len(names) > 1:
             told = " and ".join(map(render, [*names][:2]))
-            return but(verdict, f"this is about one lock; if {told} are names of locks, they belong in the field `key`")
+            return append_hint(verdict, f"this is about one lock; if {told} are names of locks, they belong in the field `key`")
     each = specification.each if isinstance(specification, Independent) else specification
-    return unread(verdict, operations, keyed=each is not specification) if isinstance(each, Counter) else verdict
+    return add_counter_result_hint(verdict, operations, keyed=each is not specification) if isinstance(each, Counter) else verdict
 
 
-def mistyped(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
+def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
     """Add a hint to an invalid verdict if a value was written as a number or boolean and read as a string, or the reverse."""
     if verdict.status is not Status.INVALID or verdict.evidence is None:
         return verdict
@@ -158,7 +171,7 @@ def mistyped(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
         if value not in given and (other := next((one for one in others if one in given), None)) is not None:
             text, plain = (value, other) if isinstance(value, str) else (other, value)
             kind = "a truth value" if isinstance(plain, bool) else "a number"
-            return but(verdict, f"{render(plain)} is {kind} and {render(text)} a string, so they differ: record both with one type")
+            return append_hint(verdict, f"{render(plain)} is {kind} and {render(text)} a string, so they differ: record both with one type")
     return verdict
 
 
@@ -188,26 +201,26 @@ def _atoms(values: Iterable[Value]) -> dict[Value, None]:
     return found
 
 
-def unanswered(verdict: Verdict, operations: Iterable[Operation]) -> Verdict:
+def add_missing_result_hint(verdict: Verdict, operations: Iterable[Operation]) -> Verdict:
     """Add a hint to an invalid verdict if a query function always returned None, because `Attempt.result` was probably never set."""
     if verdict.status is not Status.INVALID:
         return verdict
     answers: dict[str, bool] = {}
     for one in operations:
-        if one.ok and one.function in ASKING:
+        if one.ok and one.function in QUERY_FUNCTIONS:
             answers[one.function] = answers.get(one.function, False) or one.result is not None
     silent = [function for function, answered in answers.items() if not answered]
-    return but(verdict, f"{silent[0]} never returned anything: assign its result to `attempt.result`") if silent else verdict
+    return append_hint(verdict, f"{silent[0]} never returned anything: assign its result to `attempt.result`") if silent else verdict
 
 
-def unread(verdict: Verdict, operations: Sequence[Operation], *, keyed: bool = False) -> Verdict:
+def add_counter_result_hint(verdict: Verdict, operations: Sequence[Operation], *, keyed: bool = False) -> Verdict:
     """Note in a counter's verdict that the results of increments are not checked.  `keyed` means that arguments are (key, amount)."""
     changes = (one for one in operations if one.function in SIGNS and one.ok and one.result != one.argument)
     telling = next((one for one in changes if type(one.result[-1] if keyed and isinstance(one.result, tuple) else one.result) is int), None)
-    return verdict if telling is None else but(verdict, f"only reads are checked, not the results of {telling.function}")
+    return verdict if telling is None else append_hint(verdict, f"only reads are checked, not the results of {telling.function}")
 
 
-def but(verdict: Verdict, advice: str) -> Verdict:
+def append_hint(verdict: Verdict, advice: str) -> Verdict:
     """Return the verdict with `advice` appended to its evidence, or to its reason if it has no evidence."""
     if verdict.evidence is None:
         return msgspec.structs.replace(verdict, reason=f"{verdict.reason}. But {advice}")
@@ -248,4 +261,4 @@ def _initial_value_hint(
     except Interrupted as stop:
         stop.heard = True
         return ""
-    return OPTION.format(spelled("initial", value)) if right else ""
+    return OPTION.format(format_option("initial", value)) if right else ""

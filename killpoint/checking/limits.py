@@ -24,7 +24,7 @@ from pathlib import Path
 from types import FrameType, TracebackType
 from typing import Self
 
-from ..properties._support.interruption import Interrupted, watching
+from ..properties._support.interruption import Interrupted, check_watcher
 
 try:
     import resource
@@ -110,8 +110,8 @@ class Limits:
     def _tick(self, number: int, frame: FrameType | None) -> None:
         if not self._watching:
             return
-        if watching.listener is not None:
-            watching.listener.goes_on()
+        if check_watcher.listener is not None:
+            check_watcher.listener.goes_on()
         now, why = time.monotonic(), self._exceeded_reason()
         if why and self._raised is not None and self._raised.heard:
             return

@@ -12,8 +12,18 @@ from ..properties.history import Operation, Value
 from ..properties.readers.values import argument_of, result_of
 
 __all__ = [
-    "SETTING", "SYNONYMS", "asked_by_key", "drained", "grown", "in_small_letters", "keyless", "named", "paired", "translated",
-    "unlabelled", "unversioned",
+    "SETTING",
+    "SYNONYMS",
+    "add_read_keys",
+    "convert_drains",
+    "convert_named_arguments",
+    "expand_transactions",
+    "keyless",
+    "lowercase_functions",
+    "nest_cas_triples",
+    "relabel_transactions",
+    "rename_synonyms",
+    "strip_versions",
 ]  # fmt: skip
 
 KEY, VALUE = frozenset({"k", "key"}), frozenset({"v", "val", "value"})
@@ -37,14 +47,14 @@ SETTING = {"set": "put"}
 """Alternative function names for key-value stores."""
 
 
-def translated(operations: Sequence[Operation], synonyms: Mapping[str, str] = SYNONYMS) -> Sequence[Operation]:
+def rename_synonyms(operations: Sequence[Operation], synonyms: Mapping[str, str] = SYNONYMS) -> Sequence[Operation]:
     """Rename functions according to `synonyms`.  By default `lock` and `unlock` become `acquire` and `release`."""
     if not any(one.function in synonyms for one in operations):
         return operations
     return [replace(one, function=synonyms.get(one.function, one.function)) for one in operations]
 
 
-def in_small_letters(operations: Sequence[Operation], known: Collection[str]) -> Sequence[Operation]:
+def lowercase_functions(operations: Sequence[Operation], known: Collection[str]) -> Sequence[Operation]:
     """Lowercase function names such as `Put` or `GET` whose lowercase form is known.
 
     The readers do not recognize such names as store functions, so this also extracts their keys.
@@ -61,7 +71,7 @@ def _rename_function(one: Operation, name: str) -> Operation:
     return replace(one, function=name, argument=argument, result=result)
 
 
-def drained(operations: Sequence[Operation]) -> Sequence[Operation]:
+def convert_drains(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Turn dequeues that return several elements into drains.
 
     Nothing changes if a tuple is ever enqueued, because a returned tuple could then be a single element.
@@ -75,7 +85,7 @@ def drained(operations: Sequence[Operation]) -> Sequence[Operation]:
     return [replace(one, function="drain") if one.id in several else one for one in operations]
 
 
-def grown(operations: Sequence[Operation]) -> Sequence[Operation]:
+def expand_transactions(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Give each interactive transaction its full list of micro-operations as its argument.
 
     A client may choose later steps from what it has read, so only the completion lists them all.
@@ -99,7 +109,7 @@ def _is_part(asked: Value, told: Value) -> bool:
     return isinstance(asked, tuple) and isinstance(told, tuple) and asked[:2] == told[:2] and (told == asked or asked[2:] in ((), (None,)))
 
 
-def named(operations: Sequence[Operation]) -> Sequence[Operation]:
+def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Convert named arguments to positional ones: `put {"key": "x", "value": 1}` becomes `put ("x", 1)`.
 
     The readers represent a map as (name, value) pairs.  A register's value could itself be such a map, so register operations are given
@@ -147,7 +157,7 @@ def _parts(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
     return tuple(chain(*found)) if all(len(parts) == 1 for parts in found) else ()
 
 
-def unlabelled(operations: Sequence[Operation]) -> Sequence[Operation]:
+def relabel_transactions(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Rename transactions that are labelled `read` or `write`, as in some Jepsen tests, to `txn`.  They may have a key."""
     labelled = {one.id for one in operations if one.function in ("read", "write") and _is_transaction(one.argument)}
     if not labelled:
@@ -162,7 +172,7 @@ def _is_transaction(argument: Value) -> bool:
     return all(isinstance(one, tuple) and len(one) > 1 and one[0] in ("r", "w", "append") for one in argument)
 
 
-def paired(operations: Sequence[Operation]) -> Sequence[Operation]:
+def nest_cas_triples(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Convert compare-and-set values from (key, expected, new) to (key, (expected, new))."""
     if not any(one.function == "cas" and _is_triple(one.argument) for one in operations):
         return operations
@@ -174,7 +184,7 @@ def paired(operations: Sequence[Operation]) -> Sequence[Operation]:
     ]
 
 
-def asked_by_key(operations: Sequence[Operation], initial: Value) -> Sequence[Operation]:
+def add_read_keys(operations: Sequence[Operation], initial: Value) -> Sequence[Operation]:
     """Convert reads of the form `read("x") -> 3` to `read(("x", None)) -> ("x", 3)`.
 
     The argument could also name a replica.  The reads are therefore converted only if each one names a written key or returns None or the
@@ -205,7 +215,7 @@ def _add_key(read: Operation) -> Operation:
     return replace(read, argument=(read.argument, None), result=(read.argument, read.result) if read.ok else None)
 
 
-def unversioned(operations: Sequence[Operation]) -> Sequence[Operation]:
+def strip_versions(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Remove the empty version from the arguments of versioned registers: `write (nil, 3) -> (1, 3)` becomes `write 3`.
 
     Jepsen's etcd test records operations this way, each paired with its key.

@@ -14,14 +14,14 @@ from ..properties._support.plugins import PluginError
 from ..properties.consistency import GUARANTEES
 from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
-from ..properties.models.user_model import guarded
+from ..properties.models.user_model import guard_specification
 from ..properties.registry import Checker, all_checkers, find_checker
 from ..properties.specification import Specification
 from ..properties.workloads import Workload
 from .catalog import CONSISTENCY, Configurable, UnknownModelError, options_of
-from .user_models import is_reference, own_model
+from .user_models import is_reference, load_user_model
 
-__all__ = ["Question", "spelled"]
+__all__ = ["Question", "format_option"]
 
 
 @dataclass(frozen=True)
@@ -61,7 +61,7 @@ class Question:
             _check_isolation(isolation, names)
         if consistency is not None:
             _check_consistency(consistency, names, isolation)
-        own = {name: own_model(name) for name in names if is_reference(name)}
+        own = {name: load_user_model(name) for name in names if is_reference(name)}
         known = {name: entry.instance for name, entry in entries.items()}
         if isolation is not None:
             known |= {name: replace(prop, level=isolation) for name, prop in known.items() if isinstance(prop, Isolation)}
@@ -81,7 +81,7 @@ class Question:
         Raises:
             UnknownModelError: The consistency does not exist.
         """
-        name = guarded(specification).name
+        name = guard_specification(specification).name
         if consistency is not None:
             _check_consistency(consistency, (name,), None)
         return cls((name,), {name: specification}, {}, {}, None if consistency == "linearizable" else consistency)
@@ -178,7 +178,7 @@ def _set_field(model: Configurable, field: str, text: str) -> Configurable:
     return replace(model, **{field: value})
 
 
-def spelled(option: str, value: Value) -> str:
+def format_option(option: str, value: Value) -> str:
     """Format an option for a shell: `initial=5` for a number, and `'initial="5"'` for a string that looks like one."""
     word = str(value)
     return quote(f"{option}={word if _parse_scalar(word) == value else msgspec.json.encode(value).decode()}")

@@ -13,20 +13,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from ..properties._support.gc_control import settled
-from ..properties._support.interruption import Interrupted, Judgement
+from ..properties._support.gc_control import gc_frozen
+from ..properties._support.interruption import CheckScope, Interrupted
 from ..properties.consistency import GUARANTEES, BoundedStaleness, KAtomic, Regular, Safe, SequentiallyConsistent, SessionGuarantee
 from ..properties.graph_properties import GraphProperty
 from ..properties.history import History, Operation
 from ..properties.isolation import Isolation, Places, in_history
 from ..properties.linearizability.checker import Linearizable
 from ..properties.linearizability.linearizations import Part
-from ..properties.models.independent import Independent, keyed
+from ..properties.models.independent import Independent, is_keyed_history
 from ..properties.models.kv import KeyValue
-from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, owned_by_process
+from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, fill_in_lock_clients
 from ..properties.models.registers import CasRegister, Register
 from ..properties.models.sets import GrowSet, Set
-from ..properties.models.user_model import guarded
+from ..properties.models.user_model import guard_specification
 from ..properties.models.versioned_register import VersionedRegister
 from ..properties.readers import ReadError, Told, line_of, lines_of, read_history
 from ..properties.refusals import refused
@@ -34,14 +34,35 @@ from ..properties.specification import Specification, SpecificationError, Unknow
 from ..properties.verdict import Status, Verdict
 from ..properties.workloads import ByKey, Workload, composed
 from ..recorder import Recorder
-from .catalog import LOCKING, MODELS, UnknownModelError, fitting, functions_known, keyless_functions, none_fits, slips
-from .first_violation import at_first
-from .hints import advised, begun, but, doubted, mistyped, overlooked, unanswered, unread
+from .catalog import LOCKING, MODELS, UnknownModelError, find_typos, fitting, functions_known, keyless_functions, none_fits
+from .first_violation import narrow_to_first_violation
+from .hints import (
+    add_counter_result_hint,
+    add_ignored_data_hint,
+    add_initial_value_hint,
+    add_missing_result_hint,
+    add_shared_client_hint,
+    add_type_mismatch_hint,
+    add_unwritten_value_hint,
+    append_hint,
+)
 from .limits import Limits
-from .normalize import SETTING, asked_by_key, drained, grown, in_small_letters, keyless, named, paired, translated, unlabelled, unversioned
+from .normalize import (
+    SETTING,
+    add_read_keys,
+    convert_drains,
+    convert_named_arguments,
+    expand_transactions,
+    keyless,
+    lowercase_functions,
+    nest_cas_triples,
+    relabel_transactions,
+    rename_synonyms,
+    strip_versions,
+)
 from .request import Question
 from .user_models import is_user_model
-from .vacuity import tested, too_short
+from .vacuity import reject_short_history, reject_vacuous
 
 __all__ = ["Examined", "as_meant", "check", "examine"]
 
@@ -125,7 +146,7 @@ def check(
     if isinstance(history, Recorder):
         recorded = history.history()
         verdict = check(recorded, model, timeout, isolation=isolation, consistency=consistency, options=options, gaps=gaps, told=told)
-        return unanswered(verdict, recorded.operations)
+        return add_missing_result_hint(verdict, recorded.operations)
     if not isinstance(history, History | str | Path):
         what = f"a history is a History, a Recorder or the path of a file, and not a {type(history).__name__}"
         raise TypeError(f"{what}: History([Invoke(...), Complete(...), ...]) makes one, or record one with a Recorder")
@@ -136,7 +157,7 @@ def check(
         return _check_graph(read, model, timeout)
     if not isinstance(model, str):
         if options or isolation:
-            raise UnknownModelError(f"{guarded(model).name} takes no options here: pass them to its constructor")
+            raise UnknownModelError(f"{guard_specification(model).name} takes no options here: pass them to its constructor")
         question = Question.about(Linearizable(model).specification, consistency)
         return examine(history, question, timeout, gaps=gaps, ignored=ignored, told=told).verdict
     words = {name: value if isinstance(value, str) else msgspec.json.encode(value).decode() for name, value in (options or {}).items()}
@@ -176,17 +197,17 @@ def examine(
     if not history.operations:
         raise ReadError("there is no operation in this history, so there is nothing to check", path or IN_MEMORY)
     _reject_typos(history, question, path)
-    with settled():
+    with gc_frozen():
         examined = [_check_with_location(question, name, history, timeout, path) for name in question.names]
     named = zip(question.names, examined, strict=True)
-    verdicts = [tested(one.verdict, name, one.specification, history.operations) for name, one in named]
-    verdict = mistyped(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)
-    return examined[0]._replace(verdict=verdict if history.invoked else but(verdict, UNINVOKED))
+    verdicts = [reject_vacuous(one.verdict, name, one.specification, history.operations) for name, one in named]
+    verdict = add_type_mismatch_hint(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)
+    return examined[0]._replace(verdict=verdict if history.invoked else append_hint(verdict, UNINVOKED))
 
 
 def _reject_typos(history: History, question: Question, path: str | None) -> None:
     """Raise `ReadError` for a misspelled function name, which a workload would otherwise skip silently."""
-    meant = slips((one.function for one in _lowercase_functions(question.names, history.operations)), question.names)
+    meant = find_typos((one.function for one in _lowercase_functions(question.names, history.operations)), question.names)
     if not meant or any(map(is_user_model, question.names)):  # a user's specification may know these functions
         return
     found = next(one for one in history.operations if one.function in meant)
@@ -197,13 +218,13 @@ def _reject_typos(history: History, question: Question, path: str | None) -> Non
 def _lowercase_functions(names: Sequence[str], operations: Sequence[Operation]) -> Sequence[Operation]:
     """Lowercase the function names that these models know in lowercase.  Do nothing if one of the models is the user's."""
     known = {function for name in names for function in functions_known(name) or ()}
-    return operations if any(map(is_user_model, names)) else in_small_letters(operations, known)
+    return operations if any(map(is_user_model, names)) else lowercase_functions(operations, known)
 
 
 def _check_with_location(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
     """Check one model, and convert a `SpecificationError` into a `ReadError` with the line of the offending operation."""
     try:
-        with Judgement(lambda: f"{len(history.operations):,} operations by {name}"):
+        with CheckScope(lambda: f"{len(history.operations):,} operations by {name}"):
             return _check_model(question, name, history, timeout, path)
     except SpecificationError as error:
         found = error.operation or _find_malformed(question, name, history.operations)
@@ -245,7 +266,7 @@ def _check_model(question: Question, name: str, history: History, timeout: float
         if not alone or len(judged) == len(operations):
             return examined
         others = dict.fromkeys(one.function for one in operations if one.function not in (known or ()))
-        return examined._replace(verdict=but(examined.verdict, f"it does not check {' and '.join(others)}"))
+        return examined._replace(verdict=append_hint(examined.verdict, f"it does not check {' and '.join(others)}"))
     # A single model gets all operations, because an unknown function suggests that the user chose the wrong model.
     given = operations if alone else judged
     if name not in question.specifications:
@@ -263,15 +284,15 @@ def _normalize(name: str, operations: Sequence[Operation]) -> Sequence[Operation
     if functions_known(name) is not None:
         operations = _lowercase_functions((name,), operations)
     if name == "kv":
-        operations = translated(operations, SETTING)
+        operations = rename_synonyms(operations, SETTING)
     if not is_user_model(name):
-        operations = named(operations)
+        operations = convert_named_arguments(operations)
     if keyless_functions(name) >= LOCKING:
-        operations = translated(operations)
+        operations = rename_synonyms(operations)
     if "txn" in keyless_functions(name):
-        return grown(unlabelled(operations))
+        return expand_transactions(relabel_transactions(operations))
     if name == "total-queue":
-        return drained(operations)
+        return convert_drains(operations)
     return refused(operations, {"acquire", "release", "renew", "write"}) if name == "lease" else operations
 
 
@@ -279,12 +300,12 @@ def _check_workload(
     checker: Workload, name: str, history: History, operations: Sequence[Operation], judged: Sequence[Operation], path: str | None
 ) -> Examined:
     """Run a workload checker, key by key if the history has keys."""
-    split = bool(keyless_functions(name)) and (history.keyed or keyed(judged, keyless_functions(name)))
+    split = bool(keyless_functions(name)) and (history.keyed or is_keyed_history(judged, keyless_functions(name)))
     if split:
         checker.refuse_unfit(operations)
     verdict, parts = ByKey(checker).decided(judged) if split else (checker.judge(operations), ())
     if name.startswith("counter"):
-        verdict = unread(verdict, judged, keyed=split)
+        verdict = add_counter_result_hint(verdict, judged, keyed=split)
     return Examined(_with_lines(verdict, history, path), history, judged, parts=parts)
 
 
@@ -299,12 +320,12 @@ def _check_transactions(
     # Only `rw-register` may need a search, so only it gets the timeout.
     try:
         with Limits(timeout if name == "rw-register" else None):
-            if history.keyed or keyed(given, keyless_functions(name)):
+            if history.keyed or is_keyed_history(given, keyless_functions(name)):
                 verdict, parts = ByKey(prop).decided(given)
                 return Examined(verdict, history, parts[0].operations, workload=name, level=level, places=places, parts=parts)
             verdict = found = prop.judge(given)
             if isinstance(prop, Isolation):
-                verdict = begun(verdict, prop, given)
+                verdict = add_initial_value_hint(verdict, prop, given)
     except Interrupted as stop:
         stop.heard = True
         verdict = found or Verdict(prop.name, Status.UNKNOWN, str(stop))
@@ -329,10 +350,12 @@ def _check_specification(
         verdict = linearizable.judge(given, limits.expired, fast=True)
         try:
             if verdict.status is Status.INVALID:
-                verdict = advised(at_first(verdict, linearizable, given, limits), specification, given, limits)
+                verdict = add_unwritten_value_hint(
+                    narrow_to_first_violation(verdict, linearizable, given, limits), specification, given, limits
+                )
             if isinstance(specification, OWNED):
-                verdict = doubted(verdict, spoken)
-            verdict = overlooked(verdict, specification, given)
+                verdict = add_shared_client_hint(verdict, spoken)
+            verdict = add_ignored_data_hint(verdict, specification, given)
         except Interrupted as stop:  # keep the verdict reached so far
             stop.heard = True
     return Examined(verdict, history, given, specification)
@@ -412,7 +435,7 @@ def _check_consistency(consistency: str, specification: Specification, operation
         return KAtomic(specification, int(value), budget=None).judge(operations, limits.expired)
     if kind == "staleness":
         verdict = BoundedStaleness(specification, float(value), budget=None).judge(operations, limits.expired)
-        return too_short(verdict, float(value), specification, operations, limits)
+        return reject_short_history(verdict, float(value), specification, operations, limits)
     if kind in GUARANTEES:
         return SessionGuarantee(kind, specification).judge(operations)
     return Safe(specification).judge(operations) if kind == "safe" else Regular(specification, kind == "strong-regular").judge(operations)
@@ -436,19 +459,19 @@ def as_meant(
         The specification and the operations to check.
     """
     if isinstance(specification, Register | CasRegister | VersionedRegister):
-        plain = unversioned(operations)
+        plain = strip_versions(operations)
         if plain is not operations and type(specification) in (Register, CasRegister) and specification.initial is None:
             specification = VersionedRegister()
         operations = plain
     if isinstance(specification, Register | CasRegister):
-        operations = asked_by_key(paired(operations), specification.initial)
+        operations = add_read_keys(nest_cas_triples(operations), specification.initial)
     elif isinstance(specification, KeyValue):
         operations = keyless(operations)
     base = next((each for each, model in MODELS.items() if isinstance(specification, type(model))), "")
     asking = (keyless_functions(name) if is_user_model(name) else None) or keyless_functions(base)
-    by_key = bool(asking) and (keys or keyed(operations, asking, guarded(specification, operations).initial))
+    by_key = bool(asking) and (keys or is_keyed_history(operations, asking, guard_specification(specification, operations).initial))
     if isinstance(specification, OWNED):
-        operations = owned_by_process(operations, among, keyed=by_key)
+        operations = fill_in_lock_clients(operations, among, keyed=by_key)
     elif type(specification) is Set and "read" in (called := {one.function for one in operations}) and called <= {"add", "read"}:
         specification = GrowSet()
     return Independent(specification) if by_key else specification, operations

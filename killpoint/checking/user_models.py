@@ -14,7 +14,7 @@ from ..properties.registry import is_installed
 from ..properties.specification import Specification
 from .catalog import UnknownModelError
 
-__all__ = ["is_reference", "is_user_model", "own_model"]
+__all__ = ["is_reference", "is_user_model", "load_user_model"]
 
 _BASE = "killpoint.properties.Specification"
 
@@ -29,7 +29,7 @@ def is_user_model(name: str) -> bool:
     return is_reference(name) or is_installed(name)
 
 
-def own_model(reference: str) -> Specification:
+def load_user_model(reference: str) -> Specification:
     """Import and return the specification that `reference` names.
 
     Raises:

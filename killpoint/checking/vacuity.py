@@ -18,7 +18,7 @@ from ..properties.verdict import Status, Verdict
 from .catalog import CHECKERS, MODELS, functions_of
 from .limits import Limits
 
-__all__ = ["tested", "too_short"]
+__all__ = ["reject_short_history", "reject_vacuous"]
 
 BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put", "set", "write"})
 """Blind writes: functions that succeed in any state and whose results reveal nothing about it."""
@@ -35,7 +35,7 @@ DENSEST = 1e-5
 READS = frozenset({"r", "read"})
 
 
-def tested(verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation]) -> Verdict:
+def reject_vacuous(verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation]) -> Verdict:
     """Turn a valid verdict into `unknown` if no operation could have revealed a violation of the model called `name`."""
     if verdict.status is not Status.VALID or name in OUTCOMES:
         return verdict
@@ -86,7 +86,9 @@ def _reads(transaction: Value) -> bool:
     return any(isinstance(part, tuple) and ((part[:1] and part[0] in READS) or _reads(part)) for part in transaction)
 
 
-def too_short(verdict: Verdict, seconds: float, specification: Specification, operations: Sequence[Operation], limits: Limits) -> Verdict:
+def reject_short_history(
+    verdict: Verdict, seconds: float, specification: Specification, operations: Sequence[Operation], limits: Limits
+) -> Verdict:
     """Turn a valid staleness verdict into `unknown` if reads were stale and the whole history is shorter than the bound.
 
     The bound could not have been exceeded then.  The usual cause is timestamps that are not in nanoseconds.

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 
-from .arguments import BAD_INPUT, INTERRUPTED, UNREAD, parse
+from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
 from .errors import is_bad_input
 from .streams import abandon_output, open_closed, output_fails
 
@@ -34,7 +34,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return INTERRUPTED
     except BrokenPipeError:
         abandon_output()  # the reader closed the pipe, as `head` does
-        return UNREAD
+        return BROKEN_PIPE
     except Exception as error:
         if isinstance(error, OSError) and output_fails():
             abandon_output()
@@ -65,7 +65,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))
-    from .heartbeat import judging_limit, patient  # noqa: PLC0415  # slow to import
+    from .heartbeat import judging_limit, watch_progress  # noqa: PLC0415  # slow to import
 
-    with patient(judging_limit(options)) as options.heartbeat:
+    with watch_progress(judging_limit(options)) as options.heartbeat:
         return int(command.run(options))

@@ -9,12 +9,12 @@ from pathlib import Path
 import msgspec
 
 from ..explore.campaign.results import Results, ResultsError
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..report.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.stats import as_json
 from ..report.summary import summary_table
-from .console import code_of, print_json, refuse_unwritable, result_console, show
+from .console import exit_code_for, print_json, refuse_unwritable, result_console, show
 
 __all__ = ["run", "show_report"]
 
@@ -27,13 +27,13 @@ def run(options: Namespace) -> int:
         report = results.report()
         show_report(report, plain=options.json)
         if options.html is not None:
-            write_whole(options.html, [campaign_page(report).encode()])
+            write_atomically(options.html, [campaign_page(report).encode()])
         if options.failures is not None:
             written = _write_failures(results, options.failures)
             if not options.json:
-                message = f"{counted(written, 'schedule')} written to {options.failures}; `killpoint shrink FILE` shrinks one."
+                message = f"{format_count(written, 'schedule')} written to {options.failures}; `killpoint shrink FILE` shrinks one."
                 show(["", message if written else f"Nothing failed, so nothing is written to {options.failures}."])
-    return code_of(report.tally.status)
+    return exit_code_for(report.tally.status)
 
 
 def show_report(report: CampaignReport, *, plain: bool) -> None:
@@ -58,7 +58,7 @@ def _write_failures(results: Results, folder: Path) -> int:
         path = folder / f"seed-{seed}-number-{failed.number}.json"
         try:
             folder.mkdir(parents=True, exist_ok=True)
-            write_whole(path, [failed.schedule.encode()])
+            write_atomically(path, [failed.schedule.encode()])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}") from None
         written += 1

@@ -18,11 +18,11 @@ from ..properties.registry import INSTALLED
 from ..properties.verdict import Status, Verdict
 from ..report.verdicts import verdict_lines
 from .arguments import VALID, UsageError
-from .child import in_child
-from .console import as_plain, code_of, print_json, refuse_unwritable, show, telling
+from .child import run_in_child
+from .console import exit_code_for, print_json, refuse_unwritable, report_slow_checks, show, verdict_to_dict
 from .plugins import load_and_warn
-from .read_progress import Reading
-from .stdin import on_disk
+from .read_progress import ReadProgress
+from .stdin import spool_stdin
 
 __all__ = ["run"]
 
@@ -41,16 +41,16 @@ def run(options: Namespace) -> int:
         raise UsageError(f"check needs a FILE and --model NAME; models are {', '.join(models())}")
     name, model = str(options.file), ",".join(options.model or ())
     try:
-        with telling(), on_disk(options.file, options.timeout) as options.file:
+        with report_slow_checks(), spool_stdin(options.file, options.timeout) as options.file:
             verdict = _validate_and_check(model, options)
     except Interrupted as stop:  # reading standard input timed out; later steps handle their own limits
         verdict = Verdict(model or name, Status.UNKNOWN, str(stop))
     if options.json:
-        print_json({"file": name, "model": model, **as_plain(verdict)})
+        print_json({"file": name, "model": model, **verdict_to_dict(verdict)})
     else:
         show(verdict_lines(verdict), fitted=True)
         show([f"The picture is in {options.html}"] if options.html is not None and options.html.exists() else [])
-    return code_of(verdict.status)
+    return exit_code_for(verdict.status)
 
 
 def _validate_and_check(model: str, options: Namespace) -> Verdict:
@@ -68,7 +68,7 @@ def _suggest_models(options: Namespace) -> str:
     """Suggest the models that know every function in the file, or all models if the file cannot be read."""
     fit = [*models()]
     try:
-        with Limits(options.timeout), Reading(quiet=options.json) as told:
+        with Limits(options.timeout), ReadProgress(quiet=options.json) as told:
             history = read_history(options.file, told, gaps=True, ignored=options.ignore)
             called = dict.fromkeys(operation.function for operation in history.operations)
         fit = fitting(called)
@@ -81,7 +81,7 @@ def _check_file(model: str, options: Namespace) -> Verdict:
     """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
     if not any(is_user_model(name.strip()) for name in model.split(",")):
         return _within_limits(model, options)
-    verdict = in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
+    verdict = run_in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
     if verdict is None:
         why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
@@ -98,7 +98,7 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
         # Each model has its own timeout.  This outer limit covers the rest, such as reading the file.
         with Limits(options.timeout, memory, grace=(len(options.model) - 1) * options.timeout + 1):
             question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
-            with Reading(quiet=options.json) as told:
+            with ReadProgress(quiet=options.json) as told:
                 examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=told)
     except Interrupted as stop:
         return Verdict(model, Status.UNKNOWN, str(stop))

@@ -23,7 +23,7 @@ from ..properties.verdict import Verdict
 from .arguments import UsageError
 from .errors import is_bad_input
 
-__all__ = ["in_child"]
+__all__ = ["run_in_child"]
 
 
 class _Answer(msgspec.Struct):
@@ -33,7 +33,7 @@ class _Answer(msgspec.Struct):
     complaint: str = ""
 
 
-def in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
+def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     """Run `work` in a child process and return its verdict.  Kill the child and return None after `seconds`.
 
     Raises:

@@ -14,28 +14,28 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
-from ..explore.campaign.check_timeout import Patience, listening
+from ..explore.campaign.check_timeout import CheckTimer, monitor_checks
 from ..properties.verdict import Status, Verdict
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
 
 __all__ = [
-    "Pulse",
-    "as_plain",
-    "code_of",
-    "open_aside",
+    "ProgressLog",
+    "bind_stderr",
+    "exit_code_for",
     "print_json",
     "progress_bar",
     "refuse_unwritable",
+    "report_slow_checks",
     "result_console",
     "show",
     "tell",
-    "telling",
+    "verdict_to_dict",
 ]
 
 _CODES = {Status.VALID: VALID, Status.INVALID: FAILED, Status.UNKNOWN: UNKNOWN}
 
 
-def code_of(status: Status) -> int:
+def exit_code_for(status: Status) -> int:
     """Return the exit code for a verdict."""
     return _CODES[status]
 
@@ -79,16 +79,16 @@ def tell(line: str) -> None:
     (_stderr.console or Console(file=sys.stderr, highlight=False)).print(line, markup=False, soft_wrap=True)
 
 
-def open_aside() -> None:
+def bind_stderr() -> None:
     """Bind `tell` to the current standard error, before simulated hosts redirect it."""
     _stderr.console = Console(file=sys.stderr, highlight=False)
 
 
 @contextmanager
-def telling() -> Iterator[None]:
+def report_slow_checks() -> Iterator[None]:
     """Report slow property checks on standard error inside the block."""
-    open_aside()
-    with listening(Patience(tell)):
+    bind_stderr()
+    with monitor_checks(CheckTimer(tell)):
         yield
 
 
@@ -113,7 +113,7 @@ def progress_bar(*, quiet: bool) -> Progress:
     )
 
 
-class Pulse:
+class ProgressLog:
     """A plain progress line every few seconds, used when standard error is not a terminal.
 
     Without it, a campaign in a pipe or a CI log would be silent for minutes and appear to hang.
@@ -156,7 +156,7 @@ def print_json(document: object) -> None:
     sys.stdout.write(msgspec.json.format(msgspec.json.encode(document, enc_hook=repr), indent=1).decode() + "\n")
 
 
-def as_plain(verdict: Verdict) -> dict[str, object]:
+def verdict_to_dict(verdict: Verdict) -> dict[str, object]:
     """Convert a verdict to a dictionary for JSON output."""
     evidence = verdict.evidence
     name, kind = verdict.signature

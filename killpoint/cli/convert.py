@@ -14,8 +14,8 @@ from ..properties.readers import read_history
 from ..properties.writers import export, write_as
 from .arguments import VALID
 from .console import refuse_unwritable, show
-from .read_progress import Reading
-from .stdin import on_disk
+from .read_progress import ReadProgress
+from .stdin import spool_stdin
 
 __all__ = ["run"]
 
@@ -25,7 +25,7 @@ STANDARD_OUTPUT = Path("-")
 def run(options: Namespace) -> int:
     """Convert one file."""
     refuse_unwritable(options.out, options.file, option="")
-    with on_disk(options.file) as file, Reading(quiet=False) as told:
+    with spool_stdin(options.file) as file, ReadProgress(quiet=False) as told:
         history = read_history(file, told, gaps=options.gaps, ignored=options.ignore)
     if options.out == STANDARD_OUTPUT:
         exported = export(history, options.to)

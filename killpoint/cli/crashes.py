@@ -17,29 +17,29 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
-from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, Outcome
+from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.reasons import pattern_of
-from ..explore.crashes.results import DETAILED, Tally, Violation, keep, kept
+from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
 from ..explore.crashes.script import ENDED, Script
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
-from ..explore.crashes.worker import Asked, Begun, Broken, Ended, Message, Told, decode, rerun, serve
+from ..explore.crashes.worker import CrashFinished, Message, SweepFailed, SweepFinished, SweepRequest, SweepStarted, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
-from ..report.crashes import Coverage, coverage_text, crash_table
-from ..report.formatting import clean, counted
+from ..report.crashes import DiskStateCoverage, coverage_text, crash_table
+from ..report.formatting import clean, format_count
 from ..sim.record import Record
 from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
 from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
-from .console import Pulse, as_plain, print_json, progress_bar, show
+from .console import ProgressLog, print_json, progress_bar, show, verdict_to_dict
 from .explore import refuse_unwritable_folder
 from .interrupt import Interruptible
-from .scenarios import sound_scenario
-from .shrink import followed
+from .scenarios import load_valid_scenario
+from .shrink import shrinker_with_progress
 
 __all__ = ["run"]
 
@@ -98,12 +98,12 @@ class _Sweep:
 
     def __init__(self, options: Namespace) -> None:
         self.options = options
-        self.scenario = sound_scenario(options.scenario, options.mutant)
+        self.scenario = load_valid_scenario(options.scenario, options.mutant)
         options.states = state_limit(self.scenario, options.states)
         options.persistence = options.persistence or self.scenario.persistence
-        self.tally = Tally()
-        self.coverage = Coverage()
-        self._begun: Begun | None = None
+        self.tally = SweepTally()
+        self.coverage = DiskStateCoverage()
+        self._begun: SweepStarted | None = None
         self._untried = [kind for kind in KINDS if kind not in options.kinds.split(",")]
         self._source = self.scenario.source if issubclass(self.scenario, Script) else ""
         self._drafts: dict[tuple[Crash, ...], Path] = {}
@@ -119,7 +119,7 @@ class _Sweep:
             "code": self.scenario.mutant(options.mutant).code_digest(),
         }
         if options.resume:
-            self.tally = kept(self.path, self.asked)
+            self.tally = load_sweep_state(self.path, self.asked)
         self._workload = workload(
             self.scenario,
             options.operations,
@@ -138,21 +138,21 @@ class _Sweep:
         """Run the crashes in a worker process and count their outcomes.  Save the counts regularly, for `--resume`."""
         started = saved = time.monotonic()
         task = progress.add_task("crashing", total=None, told="")
-        pulse = Pulse(quiet=self.options.json)
+        pulse = ProgressLog(quiet=self.options.json)
         try:
             for message in self._messages(interrupt):
-                if isinstance(message, Begun):
+                if isinstance(message, SweepStarted):
                     self.tally.expect(message.boundaries, message.crashes, message.left_out)
                     self._begun, self.coverage, self.tally.sources = message, message.coverage, message.sources
                     progress.update(task, total=message.crashes, completed=self.tally.next)
                     if message.verdict is Status.INVALID:
                         first = message.outcome
-                        self.tally.violations.append(Violation(first.property, first.kind, first.reason, (), first.calls, 1))
-                elif isinstance(message, Told):
+                        self.tally.violations.append(SweepViolation(first.property, first.kind, first.reason, (), first.calls, 1))
+                elif isinstance(message, CrashFinished):
                     for violation in self.tally.add([self._ensure_verdict(outcome) for outcome in message.outcomes], self._source):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
-                    told = f"{counted(sum(found.count for found in self.tally.violations), 'failure')}"
+                    told = f"{format_count(sum(found.count for found in self.tally.violations), 'failure')}"
                     progress.update(task, completed=self.tally.next, told=told)
                     pulse.tell("crashing", self.tally.next, self.tally.total, told)
                     if time.monotonic() - saved > SAVE_EVERY:
@@ -169,19 +169,19 @@ class _Sweep:
     def _messages(self, interrupt: Interruptible) -> Iterator[Message]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
-        asked = Asked(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
+        asked = SweepRequest(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
         try:
             with _spawned(serve, asked) as reader:
                 while not interrupt:
                     if reader.poll(LOOK_EVERY):
                         message = _receive(reader)
-                        if isinstance(message, Ended):
+                        if isinstance(message, SweepFinished):
                             return
                         yield message
         except EOFError:
             raise AuthorError(f"the worker process for {options.scenario} exited unexpectedly; add --resume to continue") from None
 
-    def _ensure_verdict(self, outcome: Outcome) -> Outcome:
+    def _ensure_verdict(self, outcome: CrashOutcome) -> CrashOutcome:
         """Return an outcome with a verdict.  A run that ended with an error, or whose host never yielded, is repeated with a watchdog.
 
         Raises:
@@ -195,19 +195,21 @@ class _Sweep:
             return msgspec.structs.replace(repeated, verdict=Status.UNKNOWN.value, reason=reason)
         return repeated
 
-    def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> Told:
+    def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> CrashFinished:
         """Run the workload with these crashes in a new process, where no earlier run has left state in imported modules."""
         try:
             with _spawned(rerun, self._workload, number, crashes, calls) as reader:
                 message = _receive(reader)
         except EOFError:
-            return Told((Outcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died"),))
-        assert isinstance(message, Told)
+            return CrashFinished(
+                (CrashOutcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died"),)
+            )
+        assert isinstance(message, CrashFinished)
         return message
 
     def _save_progress(self) -> None:
         try:
-            keep(self.path, self.asked, self.tally)
+            save_sweep_state(self.path, self.asked, self.tally)
         except OSError as error:
             raise UsageError(f"the partial results cannot be saved in {self.path}: {error.strerror}") from None
 
@@ -234,10 +236,10 @@ class _Sweep:
 
     # -- failures ---------------------------------------------------------------------------------
 
-    def _record(self, violation: Violation) -> Record:
+    def _record(self, violation: SweepViolation) -> Record:
         return run_schedule(schedule_with(self._workload, violation.crashes, violation.calls), self.scenario)
 
-    def _save_failure(self, violation: Violation, progress: Progress) -> None:
+    def _save_failure(self, violation: SweepViolation, progress: Progress) -> None:
         """Save the first failure for a reason right away.  It is shrunk after all crashes have run."""
         record = self._record(violation)
         if record.failure is None:
@@ -261,14 +263,16 @@ class _Sweep:
             if record.failure is None or self._record(violation).digest != record.digest:
                 self._save_unshrunk(violation)
                 continue
-            shrinker = followed(self._sized, record, progress, Pulse(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat)
+            shrinker = shrinker_with_progress(
+                self._sized, record, progress, ProgressLog(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat
+            )
             shrinker.accepts = partial(self._represents, violation, record)
             try:
                 self._findings[violation.crashes] = found(self._sized, shrinker, folder=self.options.out, name=self.name)
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
 
-    def _represents(self, violation: Violation, original: Record, candidate: Record) -> bool:
+    def _represents(self, violation: SweepViolation, original: Record, candidate: Record) -> bool:
         """Return True if a smaller failing run may replace the original in the report.
 
         It must not use a kind of crash that was excluded.  If the property failed for several reasons, it must keep its own.
@@ -280,7 +284,7 @@ class _Sweep:
         alone = sum((other.property, other.kind) == (violation.property, violation.kind) for other in self.tally.violations) == 1
         return alone or pattern_of(candidate.failure, self.scenario) == pattern_of(original.failure, self.scenario)
 
-    def _save_unshrunk(self, violation: Violation) -> None:
+    def _save_unshrunk(self, violation: SweepViolation) -> None:
         """Save a failure that this process cannot repeat, if a new process can."""
         repeated = self._run_afresh(0, violation.crashes, violation.calls)
         if not repeated.schedule:
@@ -288,7 +292,7 @@ class _Sweep:
             raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), but passed when rerun: {again}")
         path = self.options.out / f"{self.name}-{repeated.outcomes[0].digest[:8]}.json"
         try:
-            write_whole(path, [repeated.schedule.encode()])
+            write_atomically(path, [repeated.schedule.encode()])
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         if (draft := self._drafts.get(violation.crashes)) is not None:
@@ -315,7 +319,7 @@ class _Sweep:
         """Print the table, then the failures, with the most important information last."""
         tally = self.tally
         crossed, skipped = sum(row.crossed for row in tally.rows), sum(row.skipped for row in tally.rows)
-        calls = f"{counted(len(self._workload.actions), 'operation')}, " if self._workload.actions else ""
+        calls = f"{format_count(len(self._workload.actions), 'operation')}, " if self._workload.actions else ""
         lines = [*crash_table(tally.rows), ""]
         lines.append(
             f"{self.name}: {calls}{crossed:,} injection points, {tally.crashes:,} crashes "
@@ -353,8 +357,13 @@ class _Sweep:
         others = [violation for violation in self.tally.violations if violation not in detailed]
         if not others:
             return []
-        lines = ["", f"{counted(len(others), 'more reason')}, not saved: at most {DETAILED} of each property and kind get a full report."]
-        lines += [f"    {clean(each.property, 100)}: {clean(each.reason, 300)} ({counted(each.count, 'time')})" for each in others[:LISTED]]
+        lines = [
+            "",
+            f"{format_count(len(others), 'more reason')}, not saved: at most {DETAILED} of each property and kind get a full report.",
+        ]
+        lines += [
+            f"    {clean(each.property, 100)}: {clean(each.reason, 300)} ({format_count(each.count, 'time')})" for each in others[:LISTED]
+        ]
         if len(others) > LISTED:
             lines.append(f"    and {len(others) - LISTED:,} more, which --json lists")
         return lines
@@ -375,7 +384,7 @@ class _Sweep:
             finding = self._findings.get(violation.crashes)
             plain = msgspec.to_builtins(violation)
             if finding is not None and finding.record.failure is not None:
-                plain |= {**as_plain(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
+                plain |= {**verdict_to_dict(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
                 plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4, "crash_report": finding.crash_report}
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
@@ -425,7 +434,7 @@ def _receive(reader: Connection) -> Message:
         EOFError: the process has died.
     """
     message = decode(reader.recv_bytes())
-    if isinstance(message, Broken):
+    if isinstance(message, SweepFailed):
         raise AuthorError(message.why)
     return message
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.catalog import with_faults
-from ..explore.determinism.compare import WorkerError, check_determinism
+from ..explore.determinism.compare import DeterminismWorkerError, check_determinism
 from ..explore.determinism.report import divergence_lines
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
-from .console import Pulse, print_json, progress_bar, show
+from .console import ProgressLog, print_json, progress_bar, show
 from .interrupt import Interruptible
-from .scenarios import sound_scenario
+from .scenarios import load_valid_scenario
 
 __all__ = ["run"]
 
@@ -21,10 +21,10 @@ def run(options: Namespace) -> int:
         raise UsageError("--seeds 0 leaves nothing to compare")
     if options.python is not None and not options.python.is_file():
         raise UsageError(f"--python: there is no file {options.python}")
-    with_faults(sound_scenario(options.scenario, options.mutant), options.faults)
+    with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        pulse, two = Pulse(quiet=options.json), "two processes, the second backwards"
+        pulse, two = ProgressLog(quiet=options.json), "two processes, the second backwards"
         task = progress.add_task("comparing", total=2 * options.seeds, told=two)
 
         def each(runs: int) -> None:
@@ -43,7 +43,7 @@ def run(options: Namespace) -> int:
                 each=each,
                 stop=interrupt,
             )
-        except WorkerError as error:
+        except DeterminismWorkerError as error:
             raise UsageError(f"a fresh process cannot run {options.scenario}: {error}") from None
     if options.json:
         print_json(

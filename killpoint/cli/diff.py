@@ -8,7 +8,7 @@ from ..diff import Difference
 from ..run import Run, load
 from ..sim.runtime.debugging import ignoring_breakpoints
 from .arguments import UsageError
-from .console import as_plain, print_json, show
+from .console import print_json, show, verdict_to_dict
 from .replay import asks_for_variant, load_variant
 
 __all__ = ["run"]
@@ -49,7 +49,7 @@ def _summary(run: Run) -> dict[str, object]:
         "scenario": run.schedule.scenario,
         "mutant": run.schedule.mutant,
         "verdict": run.record.status.value,
-        "failure": None if run.failure is None else as_plain(run.failure),
+        "failure": None if run.failure is None else verdict_to_dict(run.failure),
         "digest": run.digest,
         "ended": run.record.ended,
     }

@@ -13,10 +13,10 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
-from ..explore.drills.drill import Drill, DrillError, chosen, drills_of, staged
+from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_scenario, select_drills
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real
@@ -30,11 +30,11 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
-from .console import Pulse, code_of, print_json, progress_bar, show
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, show
 from .errors import is_bad_input
 from .interrupt import Interruptible
 from .run import HISTORY
-from .scenarios import sound_scenario
+from .scenarios import load_valid_scenario
 
 __all__ = ["run"]
 
@@ -59,8 +59,8 @@ class _Drills:
         if path.suffix == ".json":
             self.scenario = self._load_schedule(path)
         else:
-            self.scenario = sound_scenario(options.scenario, options.mutant)
-        self.drills = chosen(self.scenario.mutant(self.mutant), options.drills)
+            self.scenario = load_valid_scenario(options.scenario, options.mutant)
+        self.drills = select_drills(self.scenario.mutant(self.mutant), options.drills)
         if self.saved is not None and len(options.drills) != 1:
             raise UsageError(f"{path} is the schedule of one drill: add the drill's name, for example {self.drills[0].name}")
         if options.documents == 0:
@@ -168,9 +168,9 @@ class _Drills:
         report = msgspec.structs.replace(ended.report, replay=replay)
         journal = drill_journal(report, self.begun[ended.drill.name])
         codec.write(schedule, ended.schedule, code=report.code)
-        write_whole(folder / f"{name}.json", [msgspec.json.format(msgspec.json.encode(journal, enc_hook=repr), indent=1) + b"\n"])
-        write_whole(folder / f"{name}.md", [drill_markdown(report).encode()])
-        write_whole(folder / f"{name}.html", [drill_page(report).encode()])
+        write_atomically(folder / f"{name}.json", [msgspec.json.format(msgspec.json.encode(journal, enc_hook=repr), indent=1) + b"\n"])
+        write_atomically(folder / f"{name}.md", [drill_markdown(report).encode()])
+        write_atomically(folder / f"{name}.html", [drill_page(report).encode()])
         return msgspec.structs.replace(ended, report=report)
 
     def _rows(self) -> list[tuple[str, str, DrillReport | None, str]]:
@@ -180,7 +180,7 @@ class _Drills:
     def _write_summary(self, folder: Path) -> None:
         pages = {one.drill.name: f"{_file_name(one.drill.name)}.md" for one in self.ended if one.report is not None}
         words = self.command(self.drills[0]).replace(f" {shlex.quote(self.drills[0].name)}", "", 1)
-        write_whole(folder / "summary.md", [summary_markdown(self.reference, self._rows(), pages, words).encode()])
+        write_atomically(folder / "summary.md", [summary_markdown(self.reference, self._rows(), pages, words).encode()])
 
     def _print_results(self) -> None:
         options = self.options
@@ -207,7 +207,7 @@ class _Drills:
             return FAILED
         if self.interrupt:
             return INTERRUPTED
-        return code_of(Status.UNKNOWN if Status.UNKNOWN in statuses else Status.VALID)
+        return exit_code_for(Status.UNKNOWN if Status.UNKNOWN in statuses else Status.VALID)
 
 
 class _DrillRunner:
@@ -216,11 +216,11 @@ class _DrillRunner:
     def __init__(self, drills: _Drills, progress: Progress) -> None:
         self._drills = drills
         self._progress = progress
-        self._pulse = Pulse(quiet=drills.options.json)
+        self._pulse = ProgressLog(quiet=drills.options.json)
 
     def __call__(self, drill: Drill, schedule: Schedule) -> Record:
         self._drills.begun[drill.name] = datetime.now(UTC)
-        scenario, folder = staged(drill, self._drills.scenario), self._drills.options.real
+        scenario, folder = resolve_drill_scenario(drill, self._drills.scenario), self._drills.options.real
         length = schedule.actions[-1].at + 1.0 + (scenario.calm if folder is not None else 0.0)
         task = self._progress.add_task(f"{drill.name}, s", total=length, told="")
         told = self._progress_callback(task, drill.name, length)

@@ -19,27 +19,27 @@ from rich.progress import Progress
 
 from ..explore.campaign.coverage import Novelty
 from ..explore.campaign.loop import search
-from ..explore.campaign.preflight import pointless
+from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
-from ..explore.campaign.regressions import Saved, saved_failures
+from ..explore.campaign.regressions import SavedFailure, saved_failures
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED, is_unfinished
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
-from ..properties._support.interruption import watching
+from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.stats import Tally, as_json
 from ..report.summary import short_summary, summary_table
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UsageError
-from .console import Pulse, as_plain, code_of, print_json, progress_bar, result_console, show, tell
-from .explore_results import campaign_of, gather, pool_for
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
+from .explore_results import campaign_of, pool_for, run_into_results
 from .interrupt import Interruptible
-from .scenarios import sound_scenario
-from .shrink import followed
+from .scenarios import load_valid_scenario
+from .shrink import shrinker_with_progress
 from .workers import tallies_of
 
 __all__ = ["refuse_unwritable_folder", "run"]
@@ -69,7 +69,7 @@ class _Campaign:
         """A message for each saved schedule that passes but no longer tests its failure."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
         self._progress = progress
-        self._pulse = Pulse(quiet=options.json)
+        self._pulse = ProgressLog(quiet=options.json)
         self._found: Counter[str] = options.heartbeat.sampler.found
         self._size = 1
         self._started = time.monotonic()
@@ -98,7 +98,7 @@ class _Campaign:
             """Like `stop`, but stop waiting for the first schedule.  This suits workers that report partial results when stopped."""
             return stop() or (self._timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
-        asked, watching.stop = watching.stop, over  # a check that is still running then ends as unknown
+        asked, check_watcher.stop = check_watcher.stop, over  # a check that is still running then ends as unknown
         try:
             if options.jobs > 1 or options.dask:
                 campaign = campaign_of(options)
@@ -129,7 +129,7 @@ class _Campaign:
         except AuthorError as error:
             raise AuthorError(f"{error}.  This was {self._schedule(self.next)}") from error
         finally:
-            watching.stop = asked
+            check_watcher.stop = asked
             if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
                 self.next = options.start  # it was counted so that the summary can name the undecided property, but it is not done
             self.tally.wall_seconds = time.monotonic() - self._started
@@ -137,7 +137,7 @@ class _Campaign:
 
     def _count(self, number: int, record: Record) -> None:
         # its check was cut short, so a resumed campaign starts with it
-        if watching.stopped and self.tally.schedules and record.failure is None:
+        if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
         alone = Tally()
         alone.add(record)
@@ -165,9 +165,9 @@ class _Campaign:
         self._struck += struck
         passed = max(time.monotonic() - self._started, 1e-9)
         speed = self.tally.schedules / passed
-        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed:.1f} schedules/s, {counted(self._struck, 'fault')} injected"
+        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed:.1f} schedules/s, {format_count(self._struck, 'fault')} injected"
         if self._timed:
-            told = f"{counted(self.tally.schedules, 'schedule')}, {told}"
+            told = f"{format_count(self.tally.schedules, 'schedule')}, {told}"
             self._progress.update(self._task, completed=min(passed, MINUTE), told=told)
             self._pulse.tell("seconds of exploring", round(min(passed, MINUTE)), round(MINUTE), told)
         else:
@@ -183,7 +183,7 @@ class _Campaign:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
         return why_slow(self.tally.schedules, self.tally.wall_seconds * self._size, self._found)
 
-    def known(self, interrupt: Interruptible) -> Saved | None:
+    def known(self, interrupt: Interruptible) -> SavedFailure | None:
         """Rerun the saved failures.  Return the first one that still fails, or None."""
         options = self.options
         options.heartbeat.begin(f"rerunning the failures saved in {options.out}")
@@ -203,7 +203,7 @@ class _Campaign:
             AuthorError: A property or a fault raised in one of the runs.
             UsageError: The schedule cannot be saved.
         """
-        shrinker = followed(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
+        shrinker = shrinker_with_progress(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
             return found(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._saved)
@@ -243,19 +243,19 @@ def run(options: Namespace) -> int:
     if options.examples is not None and options.start >= options.examples:
         raise UsageError(f"--start {options.start} leaves nothing to run: schedules go up to --examples {options.examples}")
     refuse_unwritable_folder(options.out)
-    scenario = with_persistence(with_faults(sound_scenario(options.scenario, options.mutant), options.faults), options.persistence)
+    scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         if is_unfinished(scenario):
             raise UsageError(f"--results: the file could not record that the result is unknown, since {UNFINISHED}")
-        return gather(options, scenario, MINUTE)
+        return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        for line in pointless(scenario):
+        for line in preflight_warnings(scenario):
             tell(line)
         campaign = _Campaign(options, scenario, progress)
         known = campaign.known(interrupt) if options.examples is None and not options.start else None
-        finding: Finding | Saved | None = known
+        finding: Finding | SavedFailure | None = known
         if known is None or not known.shrunk:
             record = campaign.search(interrupt) if known is None else known.record
             finding = None if record is None else campaign.shrink(record, interrupt)
@@ -265,7 +265,7 @@ def run(options: Namespace) -> int:
     (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:
         return FAILED
-    return INTERRUPTED if stopped else code_of(campaign.status)
+    return INTERRUPTED if stopped else exit_code_for(campaign.status)
 
 
 def refuse_unwritable_folder(folder: Path) -> None:
@@ -283,15 +283,15 @@ def refuse_unwritable_folder(folder: Path) -> None:
         raise UsageError(f"--out: the folder {folder} cannot be written to: {error.strerror}") from None
 
 
-def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: bool) -> None:
+def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     console = result_console()
     options = campaign.options
     show(campaign.stale, console)
-    if isinstance(finding, Saved):
+    if isinstance(finding, SavedFailure):
         show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {finding.path}"], console)
         return
     if campaign.fixed:
-        show([f"{counted(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
+        show([f"{format_count(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
     if options.verbose:
         console.print(summary_table(campaign.tally), soft_wrap=False)
     else:
@@ -303,13 +303,13 @@ def _print(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: boo
     if campaign.status is not campaign.tally.status:
         show([f"Unknown: {UNFINISHED}"], console)
     if stopped:
-        told = f"Interrupted after {counted(campaign.tally.schedules, 'schedule')}.  To continue:"
+        told = f"Interrupted after {format_count(campaign.tally.schedules, 'schedule')}.  To continue:"
         show(["", told, f"    {campaign.command(options.examples)}"], console)
     elif options.examples is None:
         show([f"To continue: {campaign.command(None)}"], console)
 
 
-def _print_json(campaign: _Campaign, finding: Finding | Saved | None, *, stopped: bool) -> None:
+def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     options = campaign.options
     later, fresh = campaign.novelty.lately
     print_json(
@@ -329,14 +329,14 @@ def _print_json(campaign: _Campaign, finding: Finding | Saved | None, *, stopped
     )
 
 
-def _plain_failure(campaign: _Campaign, finding: Finding | Saved) -> dict[str, object]:
+def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict[str, object]:
     record = finding.record
     verdict = record.failure
     assert verdict is not None
-    common = {**as_plain(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
+    common = {**verdict_to_dict(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
     common["ext4"] = finding.ext4
     common["crash_report"] = finding.crash_report
-    if isinstance(finding, Saved):
+    if isinstance(finding, SavedFailure):
         return {**common, "found_at": None}
     return {
         **common,

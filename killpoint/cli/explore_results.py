@@ -15,16 +15,16 @@ from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results
 from ..properties.verdict import Status
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .campaign import show_report
-from .console import Pulse, code_of, progress_bar, show
+from .console import ProgressLog, exit_code_for, progress_bar, show
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
-from .workers import ROW, batches
+from .workers import BATCH_SIZE, batches
 
-__all__ = ["campaign_of", "gather", "pool_for"]
+__all__ = ["campaign_of", "pool_for", "run_into_results"]
 
 
 def campaign_of(options: Namespace) -> Campaign:
@@ -38,7 +38,7 @@ def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[P
     return cluster(options.dask, campaign) if options.dask else processes(options.jobs)
 
 
-def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
+def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:
     """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
     campaign = campaign_of(options)
     interrupt = Interruptible()
@@ -48,12 +48,12 @@ def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
         return interrupt() or (options.examples is None and time.monotonic() - began >= limit)
 
     with Results.of(options.results, campaign, scenario.mutant(options.mutant).code_digest()) as results:
-        missing = results.missing(options.seed, options.start, options.examples or 2**62, ROW)
+        missing = results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
         with interrupt, progress_bar(quiet=options.json) as progress, pool_for(options, campaign) as pool:
             total = None if options.examples is None else options.examples - options.start
             before = results.seeds().get(options.seed, 0)
             task = progress.add_task("exploring", total=total, completed=before, told="")
-            pulse = Pulse(quiet=options.json)
+            pulse = ProgressLog(quiet=options.json)
             schedules = failures = 0
             found: Counter[str] = Counter()
             for start, batch in batches(pool, campaign, missing, stop, in_order=False):
@@ -68,7 +68,7 @@ def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
                 schedules += len(batch.tallies)
                 failures += len(batch.failures)
                 speed = schedules / max(time.monotonic() - began, 1e-9)
-                told = f"{speed:.1f} schedules/s, {counted(failures, 'failure')}"
+                told = f"{speed:.1f} schedules/s, {format_count(failures, 'failure')}"
                 progress.update(task, advance=len(batch.tallies), told=told)
                 pulse.tell("exploring", before + schedules, total or before + schedules, told)
         report = results.report()
@@ -81,4 +81,4 @@ def gather(options: Namespace, scenario: type[Scenario], limit: float) -> int:
         status = report.tally.status
     if status is Status.INVALID:
         return FAILED
-    return INTERRUPTED if interrupt else code_of(status)
+    return INTERRUPTED if interrupt else exit_code_for(status)

@@ -7,13 +7,13 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from ..explore.campaign.check_timeout import BRIEF, LONGEST, Patience, listening, longest
+from ..explore.campaign.check_timeout import BRIEF, LONGEST, CheckTimer, check_time_limit, monitor_checks
 from ..explore.campaign.profiler import Sampler
-from ..explore.campaign.sampling_timer import ticking
+from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
-from .console import open_aside, tell
+from .console import bind_stderr, tell
 
-__all__ = ["Heartbeat", "judging_limit", "patient"]
+__all__ = ["Heartbeat", "judging_limit", "watch_progress"]
 
 SILENCE = 5.0
 """Seconds before a long step is first reported.  Later reports come at twice this interval."""
@@ -55,7 +55,7 @@ def judging_limit(options: Namespace) -> float:
 
 
 @contextmanager
-def patient(judging: float = LONGEST) -> Iterator[Heartbeat]:
+def watch_progress(judging: float = LONGEST) -> Iterator[Heartbeat]:
     """Report long steps on standard error, and limit the time of each property check, inside the block.
 
     The limit is `judging` seconds, unless the environment sets another.
@@ -63,11 +63,11 @@ def patient(judging: float = LONGEST) -> Iterator[Heartbeat]:
     Raises:
         UsageError: The limit in the environment is not a number of seconds.
     """
-    open_aside()
+    bind_stderr()
     try:
-        patience = Patience(tell, limit=longest(judging))
+        patience = CheckTimer(tell, limit=check_time_limit(judging))
     except ValueError as error:
         raise UsageError(str(error)) from None
     heartbeat = Heartbeat(tell, lambda: patience.tells)
-    with listening(patience), ticking(patience.look, heartbeat.sampler.look):
+    with monitor_checks(patience), sample_main_thread(patience.look, heartbeat.sampler.look):
         yield heartbeat

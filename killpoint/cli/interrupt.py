@@ -13,7 +13,7 @@ import threading
 from types import FrameType, TracebackType
 from typing import Self
 
-from ..properties._support.interruption import watching
+from ..properties._support.interruption import check_watcher
 from .arguments import INTERRUPTED
 
 __all__ = ["Interruptible"]
@@ -31,7 +31,7 @@ class Interruptible:
     def __init__(self) -> None:
         self.requested = False
         self._before: dict[signal.Signals, object] = {}
-        self._stop = watching.stop
+        self._stop = check_watcher.stop
 
     def __bool__(self) -> bool:
         return self.requested
@@ -41,13 +41,13 @@ class Interruptible:
         return self.requested
 
     def __enter__(self) -> Self:
-        self._stop, watching.stop = watching.stop, self
+        self._stop, check_watcher.stop = check_watcher.stop, self
         if threading.current_thread() is threading.main_thread():
             self._before = {number: signal.signal(number, self._interrupted) for number in (signal.SIGINT, signal.SIGTERM)}
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        watching.stop = self._stop
+        check_watcher.stop = self._stop
         for number, before in self._before.items():
             signal.signal(number, before)  # type: ignore[arg-type]  # returned by signal.signal
 

@@ -7,7 +7,7 @@ from argparse import Namespace
 from contextlib import suppress
 
 from ..explore.catalog import find_scenario
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show
@@ -30,7 +30,7 @@ def run(options: Namespace) -> int:
         return VALID
     for reference, mutants in found.items():
         how = f"; try {'it' if len(mutants) == 1 else 'one'} with killpoint explore {reference} --mutant NAME" if mutants else ""
-        show([f"{reference} has {counted(len(mutants), 'planted bug') if mutants else 'no planted bugs'}{how}"])
+        show([f"{reference} has {format_count(len(mutants), 'planted bug') if mutants else 'no planted bugs'}{how}"])
         width = max(map(len, mutants), default=0)
         for name, kind in mutants.items():
             show([f"    {name:<{width}}  {about(kind)}", f"    {'':<{width}}  minimal trigger: {_trigger(kind)}"])

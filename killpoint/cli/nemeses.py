@@ -13,14 +13,14 @@ from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show
 from .plugins import load_and_warn
-from .scenarios import sound_scenario
+from .scenarios import load_valid_scenario
 
 __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
     """List the nemeses.  With a scenario, include its own and mark those that do not apply."""
-    scenario = None if options.scenario is None else sound_scenario(options.scenario, None)
+    scenario = None if options.scenario is None else load_valid_scenario(options.scenario, None)
     nemeses = available(scenario)
     nemeses |= {name: each for name, each in load_and_warn(INSTALLED).items() if name not in nemeses}
     refusals = {name: "" if scenario is None else _refusal(scenario, name) for name in nemeses}

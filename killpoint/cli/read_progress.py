@@ -10,9 +10,9 @@ from typing import Self
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TimeRemainingColumn
 
-from .console import Pulse, tell
+from .console import ProgressLog, tell
 
-__all__ = ["Reading"]
+__all__ = ["ReadProgress"]
 
 BAR_DELAY = 1.0
 
@@ -22,13 +22,13 @@ LONG = 5.0
 MEGABYTE = 1 << 20
 
 
-class Reading:
+class ReadProgress:
     """A progress callback for `read_history`, and a context manager that removes the bar on exit."""
 
     def __init__(self, *, quiet: bool) -> None:
         self._quiet = quiet
         self._shown = not quiet and sys.stderr.isatty()
-        self._pulse = Pulse(quiet=quiet)
+        self._pulse = ProgressLog(quiet=quiet)
         self._began = time.monotonic()
         self._bar: Progress | None = None
         self._read = False

@@ -16,7 +16,7 @@ from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
-from .console import as_plain, code_of, print_json, refuse_unwritable, show
+from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict
 
 __all__ = ["asks_for_variant", "load_variant", "run"]
 
@@ -57,7 +57,7 @@ def run(options: Namespace) -> int:
     if debugs:
         options.heartbeat.begin("")
         _debug(replayed, break_at, options.host)
-    return code_of(replayed.record.status)
+    return exit_code_for(replayed.record.status)
 
 
 def asks_for_variant(options: Namespace) -> bool:
@@ -159,9 +159,9 @@ def _document(replayed: Run) -> dict[str, object]:
         "stale": replayed.stale,
         "digest": replayed.digest,
         "ended": replayed.record.ended,
-        "failure": None if failure is None else as_plain(failure),
+        "failure": None if failure is None else verdict_to_dict(failure),
         "crash_report": explain_crashes(replayed.record, replayed.scenario),
-        "verdicts": [as_plain(verdict) for verdict in replayed.verdicts],
+        "verdicts": [verdict_to_dict(verdict) for verdict in replayed.verdicts],
         "strikes": replayed.record.strikes,
         "operations": list(replayed.operations),
     }

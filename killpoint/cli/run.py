@@ -10,26 +10,26 @@ from pathlib import Path
 from ..explore.catalog import find_scenario
 from ..explore.finding import expected
 from ..explore.generate import check_nemesis, generate
-from ..properties._support.atomic_write import write_whole
+from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import SCHEDULE, run_for_real
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.spacetime import spacetime_html
 from ..report.stats import as_json
 from ..report.text import failing_lines, run_lines, verdict_lines
 from ..run import reference_from, scenario_of
 from ..sim import codec
-from ..sim.call_targets import Sendings
+from ..sim.call_targets import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import run as run_simulated
 from .arguments import INTERRUPTED, UsageError
-from .console import Pulse, as_plain, code_of, print_json, progress_bar, refuse_unwritable, show
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_unwritable, show, verdict_to_dict
 from .interrupt import Interruptible
-from .scenarios import sound_scenario
+from .scenarios import load_valid_scenario
 
 __all__ = ["run"]
 
@@ -45,7 +45,7 @@ def run(options: Namespace) -> int:
     if options.real is None:
         drawn = options.html is not None
         options.heartbeat.begin("the run")
-        record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else Sendings())
+        record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
     else:
         record, interrupted = _run_on_processes(options, scenario, schedule)
     if options.json:
@@ -54,9 +54,9 @@ def run(options: Namespace) -> int:
         show(_lines(record, options.real, scenario))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
-        write_whole(options.html, [spacetime_html(record).encode()])
+        write_atomically(options.html, [spacetime_html(record).encode()])
         show([f"The diagram is in {options.html}"] if not options.json else [])
-    return INTERRUPTED if interrupted and record.failure is None else code_of(record.status)
+    return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 
 
 def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
@@ -68,7 +68,7 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
         reference = reference_from(codec.header(path).scenario, path)
         found = scenario_of(reference, path)
         return found, codec.read(path, found).schedule.replace(scenario=reference)
-    scenario = sound_scenario(options.scenario, options.mutant)
+    scenario = load_valid_scenario(options.scenario, options.mutant)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     seed, number = options.seed or 0, options.number or 0
     schedule = generate(scenario, seed, number, mutant=options.mutant, budget=options.budget, nemesis=options.nemesis)
@@ -78,7 +78,7 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
 def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
     folder: Path = options.real
     length = (schedule.actions[-1].at if schedule.actions else 0.0) + 1.0 + scenario.calm
-    pulse = Pulse(quiet=options.json)
+    pulse = ProgressLog(quiet=options.json)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
         task = progress.add_task("seconds on real processes", total=length, told="")
@@ -98,10 +98,10 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
 def _lines(record: Record, folder: Path | None, scenario: type[Scenario]) -> list[str]:
     """Return the report: a summary, the schedule with the effect of each fault, and the verdicts."""
     schedule, counts = record.schedule, record.statistics
-    where = "simulated" if folder is None else f"on {counted(len(scenario.hosts) + len(scenario.outsiders), 'real host')}"
+    where = "simulated" if folder is None else f"on {format_count(len(scenario.hosts) + len(scenario.outsiders), 'real host')}"
     mutant = f" with {schedule.mutant}" if schedule.mutant else ""
     messages = f"{counts.messages_delivered:,} messages delivered, {counts.messages_dropped:,} lost"
-    struck = counted(sum(strike.struck for strike in record.strikes), "fault")
+    struck = format_count(sum(strike.struck for strike in record.strikes), "fault")
     lines = [f"{schedule.scenario}{mutant}, {where}: {record.ended:.1f} s, {messages}, {struck} injected"]
     ends = Counter((operation.function, operation.outcome) for operation in record.history.operations)
     for function in scenario.operations():
@@ -128,7 +128,7 @@ def _document(record: Record, folder: Path | None) -> dict[str, object]:
         "mutant": record.schedule.mutant,
         "real": folder is not None,
         "verdict": record.status.value,
-        "verdicts": [as_plain(verdict) for verdict in record.verdicts],
+        "verdicts": [verdict_to_dict(verdict) for verdict in record.verdicts],
         "strikes": record.strikes,
         "summary": as_json(tally),
     }

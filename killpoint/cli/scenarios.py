@@ -6,11 +6,11 @@ from argparse import Namespace
 
 from ..explore.catalog import UnknownScenarioError, find_scenario, scenario_names
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.validation import validated
+from ..sim.validation import first_scenario_problem
 from .arguments import VALID
 from .console import print_json, show
 
-__all__ = ["about", "installed", "run", "sound_scenario"]
+__all__ = ["about", "installed", "load_valid_scenario", "run"]
 
 
 def run(options: Namespace) -> int:
@@ -59,7 +59,7 @@ def installed() -> tuple[dict[str, type[Scenario]], dict[str, str]]:
     return found, missing
 
 
-def sound_scenario(reference: str, mutant: str | None) -> type[Scenario]:
+def load_valid_scenario(reference: str, mutant: str | None) -> type[Scenario]:
     """Find a scenario and validate it with `mutant` applied.  Return the scenario without the mutant.
 
     Raises:
@@ -67,7 +67,7 @@ def sound_scenario(reference: str, mutant: str | None) -> type[Scenario]:
         ScenarioError: The scenario has no such mutant, or is invalid.
     """
     scenario = find_scenario(reference)
-    problem = validated(scenario.mutant(mutant))
+    problem = first_scenario_problem(scenario.mutant(mutant))
     if problem is not None:
         raise ScenarioError(problem)
     return scenario

@@ -12,7 +12,7 @@ from rich.progress import Progress
 from ..explore import shrink
 from ..explore.finding import found, limit, next_step
 from ..explore.shrink.shrinker import Shrinker
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.text import action_text
 from ..run import load
 from ..sim import codec
@@ -20,11 +20,11 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .arguments import FAILED, UsageError
-from .console import Pulse, progress_bar, show
+from .console import ProgressLog, progress_bar, show
 from .heartbeat import Heartbeat
 from .interrupt import Interruptible
 
-__all__ = ["followed", "left", "run"]
+__all__ = ["left", "run", "shrinker_with_progress"]
 
 FEW = 6
 """The progress line lists the remaining actions once there are at most this many."""
@@ -44,8 +44,8 @@ def run(options: Namespace) -> int:
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=False) as progress:
         first = next_step(codec.read(options.file, loaded.scenario), record)
-        pulse, heartbeat = Pulse(quiet=False), options.heartbeat
-        shrinker = followed(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
+        pulse, heartbeat = ProgressLog(quiet=False), options.heartbeat
+        shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
         name = options.file.stem.rpartition("-")[0] or options.file.stem
         try:
             finding = found(loaded.scenario, shrinker, folder=options.file.parent, name=name)
@@ -55,11 +55,11 @@ def run(options: Namespace) -> int:
     return FAILED
 
 
-def followed(
+def shrinker_with_progress(
     scenario: type[Scenario],
     record: Record,
     progress: Progress,
-    pulse: Pulse,
+    pulse: ProgressLog,
     stop: Callable[[], bool],
     runs: int | None = None,
     first: int = 0,
@@ -81,10 +81,10 @@ def followed(
 
     def each() -> None:
         passed = min(time.monotonic() - started, seconds)
-        told = f"{counted(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
+        told = f"{format_count(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
         pulse.tell("seconds of shrinking", round(passed), round(seconds), told)
-        heartbeat.begin(f"shrinking, after {counted(shrinker.runs, 'run')},")  # covers the final confirmation too
+        heartbeat.begin(f"shrinking, after {format_count(shrinker.runs, 'run')},")  # covers the final confirmation too
 
     shrinker = Shrinker(scenario, record, budget=shrink.BUDGET if runs is None else runs, each=each, stop=stop, first=first)
     return shrinker
@@ -94,4 +94,4 @@ def left(schedule: Schedule) -> str:
     """Summarize the remaining schedule: `3 actions left: c1 put x 1, kill n1, c2 get x`."""
     actions = schedule.actions
     told = f": {', '.join(action_text(action)[0] for action in actions)}" if len(actions) <= FEW else ""
-    return f"{counted(len(actions), 'action')} left{told}{' and noise' if schedule.noise or schedule.overrides else ''}"
+    return f"{format_count(len(actions), 'action')} left{told}{' and noise' if schedule.noise or schedule.overrides else ''}"

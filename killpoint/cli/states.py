@@ -12,10 +12,10 @@ import msgspec
 from ..explore.catalog import find_space
 from ..explore.states import StateError, StateSpace, Visited, visit
 from ..properties.verdict import Status
-from ..report.formatting import counted
-from ..sim.user_errors import AuthorError, told
+from ..report.formatting import format_count
+from ..sim.user_errors import AuthorError, describe_user_error
 from .arguments import INTERRUPTED, UsageError
-from .console import Pulse, code_of, print_json, progress_bar, show
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, show
 from .interrupt import Interruptible
 
 __all__ = ["run"]
@@ -26,12 +26,12 @@ def run(options: Namespace) -> int:
     if options.most < 1:
         raise UsageError("--most 0 leaves nothing to visit")
     space = _create_space(options.space, _settings(options.set))
-    interrupt, pulse = Interruptible(), Pulse(quiet=options.json)
+    interrupt, pulse = Interruptible(), ProgressLog(quiet=options.json)
     with interrupt, progress_bar(quiet=options.json) as progress:
         task = progress.add_task("visiting", total=options.most, told="")
 
         def tell(states: int, depth: int) -> None:
-            deep = f"{counted(depth, 'step')} from the beginning"
+            deep = f"{format_count(depth, 'step')} from the beginning"
             progress.update(task, completed=states, told=deep)
             pulse.tell("visiting", states, options.most, deep)
 
@@ -40,18 +40,18 @@ def run(options: Namespace) -> int:
         except StateError:
             raise
         except Exception as error:  # raised by the user's StateSpace
-            raise AuthorError(f"{options.space} failed: {told(error)}") from error
+            raise AuthorError(f"{options.space} failed: {describe_user_error(error)}") from error
     if options.json:
         head = {"space": options.space, "status": visited.status.value, "interrupted": bool(interrupt)}
         print_json(head | msgspec.structs.asdict(visited))
     else:
         show(_lines(visited))
-    return INTERRUPTED if interrupt and visited.status is Status.UNKNOWN else code_of(visited.status)
+    return INTERRUPTED if interrupt and visited.status is Status.UNKNOWN else exit_code_for(visited.status)
 
 
 def _lines(visited: Visited) -> list[str]:
     """Return the result as terminal lines."""
-    seen = f"{counted(visited.states, 'state')}, {counted(visited.steps, 'step')} between them"
+    seen = f"{format_count(visited.states, 'state')}, {format_count(visited.steps, 'step')} between them"
     if visited.wrong:
         path = [f"    {number:2}  {step}" for number, step in enumerate(visited.path, 1)]
         return [f"Wrong: {visited.wrong}.", *path, f"Found after {seen}; no shorter path leads to a violation."]

@@ -13,13 +13,13 @@ from ..checking.limits import Limits
 from ..properties.readers import ReadError
 from .arguments import UsageError
 
-__all__ = ["on_disk"]
+__all__ = ["spool_stdin"]
 
 STANDARD_INPUT = Path("-")
 
 
 @contextmanager
-def on_disk(path: Path, seconds: float | None = None) -> Iterator[Path]:
+def spool_stdin(path: Path, seconds: float | None = None) -> Iterator[Path]:
     """Yield `path`, or for `-` a temporary copy of standard input.  Error messages name the copy `-`.
 
     Raises:

@@ -23,9 +23,9 @@ from ..explore.campaign.executors import Pool, processes
 from ..report.stats import Tally
 from .console import tell
 
-__all__ = ["ROW", "Campaign", "batches", "tallies", "tallies_of"]
+__all__ = ["BATCH_SIZE", "Campaign", "batches", "tallies", "tallies_of"]
 
-ROW = 4
+BATCH_SIZE = 4
 """The number of schedules in a batch."""
 
 PATIENCE = 5.0
@@ -48,7 +48,7 @@ def tallies(
     campaign: Campaign, first: int, examples: int, number: int, stop: Callable[[], bool] = lambda: False
 ) -> Iterator[tuple[int, Tally]]:
     """Call `tallies_of` with up to `number` local processes, and shut them down afterwards."""
-    with processes(min(number, -(-(examples - first) // ROW))) as pool:
+    with processes(min(number, -(-(examples - first) // BATCH_SIZE))) as pool:
         yield from tallies_of(pool, campaign, first, examples, stop)
 
 
@@ -64,7 +64,7 @@ def tallies_of(
 
     Return True if the next schedule failed or raised, so that the caller must rerun it.  The workers' profile samples are added to `found`.
     """
-    rows = ((start, min(start + ROW, examples)) for start in range(first, examples, ROW))
+    rows = ((start, min(start + BATCH_SIZE, examples)) for start in range(first, examples, BATCH_SIZE))
     for start, batch in batches(pool, campaign, rows, stop, in_order=True):
         if isinstance(batch, BaseException):
             return True
@@ -77,7 +77,7 @@ def tallies_of(
             if number == failed:
                 return True
             yield number, tally
-        if start + len(batch.tallies) < min(start + ROW, examples):  # it was stopped
+        if start + len(batch.tallies) < min(start + BATCH_SIZE, examples):  # it was stopped
             return False
     return False
 

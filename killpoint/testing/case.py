@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
-from ..explore.campaign.check_timeout import Patience, listening, longest
+from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.options import current
@@ -41,7 +41,7 @@ class MachineTestCase(unittest.TestCase):
         """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
         kind, options = self.killpoint_machine, current()
         config = configure(kind, self.settings, options)
-        with listening(Patience(options.tell, limit=longest())):
+        with monitor_checks(CheckTimer(options.tell, limit=check_time_limit())):
             failed = _run_test(kind, config)
         if failed is not None:
             raise failed

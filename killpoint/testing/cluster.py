@@ -30,7 +30,7 @@ from ..sim.record import Record, Strike
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from ..sim.schedule_validation import strangers
+from ..sim.schedule_validation import find_unknown_names
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .scripts import is_final_attempt, save_script, script_path
@@ -184,7 +184,7 @@ class Cluster:
         """True if a step has raised a violation, which the script may have caught and ignored."""
         self._options = current()
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
-        for _field, _index, problem in strangers(session.schedule, scenario.fitted(session.schedule.settings)):
+        for _field, _index, problem in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings)):
             session.close()
             raise ScenarioError(problem)
         if self._options.clusters is not None:
@@ -540,7 +540,7 @@ class Cluster:
     # -- shared by all steps ----------------------------------------------------------------------
 
     def _validate(self, action: Action) -> None:
-        for _field, _index, problem in strangers(Schedule("", 0, (action,)), self._kind):
+        for _field, _index, problem in find_unknown_names(Schedule("", 0, (action,)), self._kind):
             raise ScenarioError(problem.removeprefix("action 0: "))
 
     def _apply(self, *actions: Action) -> None:

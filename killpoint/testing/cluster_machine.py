@@ -17,7 +17,7 @@ from ..properties.history import Value
 from ..report.stats import Tally
 from ..sim import faults
 from ..sim.fault import ANY, Fault
-from ..sim.mix import FaultMix, drawn
+from ..sim.mix import FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, unique
 from ..sim.schedule import Boundary, Noise
 from ..strategies import uniform_integers
@@ -188,13 +188,13 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     others = [kind for kind in mix if kind[0] not in ("kill", "power-loss", "pause", "partition", "compromise-key")]
     if others:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
-        rules.append(rule(fault=choices.map(lambda choice: drawn(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
+        rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
     return {each.__name__: each for each in rules}
 
 
 def _shapes(mix: FaultMix, cls: type[ClusterMachine]) -> list[str]:
     """Return the shapes of partition that the mix draws, the plainest first.  The system may not promise to survive others."""
-    samples = [drawn(kind, Random(number), cls.scenario.cast()) for kind in mix if kind[0] == "partition" for number in range(50)]
+    samples = [draw_from_mix(kind, Random(number), cls.scenario.cast()) for kind in mix if kind[0] == "partition" for number in range(50)]
     shapes = [getattr(sample, "shape", "isolate") for sample in samples]
     return sorted(dict.fromkeys(shapes), key=lambda shape: (shape != "isolate", shape))
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
-from ..explore.options import DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, Options, as_seed
+from ..explore.options import DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
 from .errors import KillpointWarning
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ class Config:
         reuses_database: False if a seed was given, because a seed must repeat a test exactly.
     """
 
-    options: Options
+    options: ExploreOptions
     name: str
     settings: settings
     seed: int
@@ -66,7 +66,7 @@ class Config:
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
 
 
-def configure(kind: type[BaseMachine], assigned: settings, options: Options) -> Config:
+def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptions) -> Config:
     """Return the configuration of a test, and warn about each setting that cannot apply to it."""
     own = assigned is not NO_SETTINGS
     chosen = assigned if own else settings()
@@ -89,7 +89,7 @@ def configure(kind: type[BaseMachine], assigned: settings, options: Options) -> 
     return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses)
 
 
-def _count(kind: type[BaseMachine], chosen: settings, options: Options, *, own: bool) -> int | None:
+def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:
     """Return the number of schedules that the user has asked for, or None for the default, which depends on the time."""
     if options.examples is not None:
         return options.examples

@@ -20,12 +20,12 @@ from ..explore.finding import expected
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.stats import Tally
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule
-from ..sim.validation import validated
+from ..sim.validation import first_scenario_problem
 from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster
@@ -85,7 +85,7 @@ class BaseMachine(RuleBasedStateMachine):
             raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
         if cls.budget not in (None, "quorum-safe", "unlimited"):
             raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
-        problem = validated(cls.scenario.mutant(cls.mutant))
+        problem = first_scenario_problem(cls.scenario.mutant(cls.mutant))
         if problem is not None:
             raise ScenarioError(problem)
         cls.reference = reference_to(cls.scenario)
@@ -220,7 +220,7 @@ class _Drawn:
         self.simplest = simplest
 
     def __repr__(self) -> str:
-        return f"<{counted(len(self.generated.schedule.actions), 'action')} from {', '.join(self.generated.nemeses)}>"
+        return f"<{format_count(len(self.generated.schedule.actions), 'action')} from {', '.join(self.generated.nemeses)}>"
 
 
 def _draw_schedule(state: ScenarioMachine) -> st.SearchStrategy[_Drawn]:

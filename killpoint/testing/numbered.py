@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from hypothesis import Verbosity
 
 from ..explore.campaign.loop import search
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..sim.record import Record
 from .progress import Progress, events_of
 
@@ -37,7 +37,7 @@ def explore_numbered(kind: type[BaseMachine], progress: Progress) -> Record | No
             phase = {"test-cases": [case], "duration-seconds": runtime, "distinct-failures": int(failed)}
             progress.add_statistics({"generate-phase": phase})
         if config.settings.verbosity >= Verbosity.verbose:
-            size = counted(len(record.schedule.actions), "action")
+            size = format_count(len(record.schedule.actions), "action")
             print(f"Schedule {number}: {size} from {', '.join(record.nemeses)}: {record.status.value}")  # noqa: T201  # as Hypothesis does
 
     return search(

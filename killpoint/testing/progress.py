@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis.statistics import describe_statistics
 
 from ..explore.campaign.coverage import Novelty
-from ..report.formatting import counted
+from ..report.formatting import format_count
 from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
@@ -79,10 +79,10 @@ class Progress:
         repeats = tally.schedules - len(self._digests)
         undecided = sum(counts.get("unknown", 0) for counts in tally.properties.values())
         parts = [
-            counted(tally.schedules, "schedule") + (f" ({counted(repeats, 'repeat')})" if repeats else ""),
+            format_count(tally.schedules, "schedule") + (f" ({format_count(repeats, 'repeat')})" if repeats else ""),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
-            f"{counted(injected, 'fault')} injected",
-            *([f"{counted(undecided, 'verdict')} unknown"] if undecided and not failed else []),
+            f"{format_count(injected, 'fault')} injected",
+            *([f"{format_count(undecided, 'verdict')} unknown"] if undecided and not failed else []),
         ]
         idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}

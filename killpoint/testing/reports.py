@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
-from ..explore.annotated_run import retold
+from ..explore.annotated_run import add_contacted_hosts
 from ..explore.explain.crashes import explain_crashes
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found, save
@@ -44,7 +44,7 @@ def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, a
 def report_run(kind: type[BaseMachine], config: Config, record: Record, path: Path, heading: str, again: str = "") -> PropertyFailedError:
     """Describe a failing run that is saved in `path`."""
     lines = [*failing_lines(record), f"{heading}: {path}; {conditions_text(record, seed=False)}:"]
-    lines += [*run_lines(retold(record, kind.scenario)), *_disk_lines(record, kind)]
+    lines += [*run_lines(add_contacted_hosts(record, kind.scenario)), *_disk_lines(record, kind)]
     lines += _commands(config, path, again)
     return PropertyFailedError(lines, path, config.options.replay_command(path), kind.scenario, record)
 
@@ -64,7 +64,7 @@ def report_steps(
         save_script(path, run, kind.scenario, {STEPS: failure.steps} if failure.steps else {})
     replay = config.options.replay_command(path)
     if isinstance(run, Record):
-        schedule = [f"Schedule ({conditions_text(run, seed=False)}):", *run_lines(retold(run, kind.scenario))]
+        schedule = [f"Schedule ({conditions_text(run, seed=False)}):", *run_lines(add_contacted_hosts(run, kind.scenario))]
     else:
         schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
     if violated and isinstance(run, Record):

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from ..explore.finding import encode_run
-from ..explore.options import Options
-from ..properties._support.atomic_write import write_whole
+from ..explore.options import ExploreOptions
+from ..properties._support.atomic_write import write_atomically
 from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario
@@ -19,7 +19,7 @@ from ..sim.schedule import Schedule
 __all__ = ["is_final_attempt", "save_script", "script_path"]
 
 
-def script_path(options: Options, scenario: type[Scenario]) -> Path:
+def script_path(options: ExploreOptions, scenario: type[Scenario]) -> Path:
     """Return the file for the current test's schedule.  Each failure of a test replaces the previous one.
 
     It is in a subfolder, because the tests that explore the same scenario replay the files in `.killpoint/` itself.
@@ -32,7 +32,7 @@ def script_path(options: Options, scenario: type[Scenario]) -> Path:
 def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], notes: Mapping[str, str] | None = None) -> None:
     """Write a finished run, or the schedule of an unfinished one, atomically."""
     if isinstance(run, Record):
-        write_whole(path, [encode_run(run, scenario, notes or {}).encode()])
+        write_atomically(path, [encode_run(run, scenario, notes or {}).encode()])
     else:
         codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes=notes or {})
 

@@ -21,7 +21,7 @@ from .health import MAX_SKEW, wall_clock
 from .keys import KeyRing, public_of
 from .ledger import Ledger
 
-__all__ = ["FUTURE", "Administered", "Administration"]
+__all__ = ["FUTURE", "AdministeredNode", "Administration"]
 
 FUTURE = "the time of the theft is in the future"
 """The prefix of the rejection message for a revocation dated in the future."""
@@ -33,7 +33,7 @@ PATIENCE = 2.0
 """Seconds that a membership change waits for nodes to fetch missing documents."""
 
 
-class Administered(Protocol):
+class AdministeredNode(Protocol):
     """The parts of a node that `Administration` uses."""
 
     raft: RaftNode
@@ -65,7 +65,7 @@ class Administered(Protocol):
 class Administration:
     """Handles operator requests on the leader."""
 
-    def __init__(self, node: Administered) -> None:
+    def __init__(self, node: AdministeredNode) -> None:
         self._node = node
 
     def answering(self, body: Value) -> Callable[[], Awaitable[Value]] | None:

@@ -25,7 +25,7 @@ from .document import DocumentVerdict, parse_signed
 from .ledger import Ledger
 from .verification import verify_stored
 
-__all__ = ["Checkpoint", "Standing", "check_documents", "check_revocations", "check_state", "checkpoint_parts", "read_checkpoint"]
+__all__ = ["Checkpoint", "DocumentCounts", "check_documents", "check_revocations", "check_state", "checkpoint_parts", "read_checkpoint"]
 
 FAMILY = b"civictrust-checkpoint "
 VERSION = 1
@@ -133,7 +133,7 @@ def _parts(file: BinaryIO, end: int) -> Iterator[bytes]:
 # -- after a restore ------------------------------------------------------------------------------------
 
 
-class Standing(msgspec.Struct, frozen=True):
+class DocumentCounts(msgspec.Struct, frozen=True):
     """Counts of a restored cluster's documents by verdict.
 
     `missing` counts documents that are in the ledger but not in the store.  `problem` describes the first invalid or missing one.
@@ -162,7 +162,7 @@ def check_state(checkpoint: Checkpoint, ledger: Ledger) -> str | None:
     )
 
 
-def check_documents(documents: Iterable[bytes], ledger: Ledger) -> Standing:
+def check_documents(documents: Iterable[bytes], ledger: Ledger) -> DocumentCounts:
     """Verify every stored document against the ledger.  Cost: one signature check and one digest in memory per document."""
     counts = dict.fromkeys(DocumentVerdict, 0)
     missing = {entry.digest: entry.request for entry in ledger.entries}
@@ -181,7 +181,7 @@ def check_documents(documents: Iterable[bytes], ledger: Ledger) -> Standing:
             problem = problem or reason
     if missing and not problem:
         problem = f"document {next(iter(missing.values()))} is in the log, and the store does not have it"
-    return Standing(
+    return DocumentCounts(
         counts[DocumentVerdict.VALID],
         counts[DocumentVerdict.REVOKED],
         counts[DocumentVerdict.SUSPECT],

@@ -11,7 +11,7 @@ import trio
 
 from ...properties.history import Value
 from ...sim.host import Host, Message
-from ..wal import files_of
+from ..wal import list_log_files
 from ..wal.file import ADVICE
 from .archive import Archive
 from .health import Mode, wall_clock
@@ -100,7 +100,7 @@ class DamagedNode:
         await disk.fsync(MARK)
         await disk.fsync_directory()  # Sync the marker first.  With an empty log and no marker, the node would act as a founding member.
         # Move the first segment first, because later segments are not a log without it.
-        for name in (*(await files_of(disk, LOG)).values(), SNAPSHOT):
+        for name in (*(await list_log_files(disk, LOG)).values(), SNAPSHOT):
             if await disk.exists(name):
                 await disk.rename(name, f"damaged/{name}")
         await disk.fsync_directory()

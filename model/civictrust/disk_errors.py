@@ -13,7 +13,7 @@ from ...properties.history import Value
 from ...sim.host import Host
 from .health import Mode
 
-__all__ = ["disk_trouble", "wait_for_disk"]
+__all__ = ["describe_disk_error", "wait_for_disk"]
 
 PAUSE = 1.0
 """Seconds before the node restarts."""
@@ -22,10 +22,10 @@ TROUBLE = frozenset({errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EROFS})
 """The disk errors that may be temporary.  Any other error is treated as a bug."""
 
 
-def disk_trouble(error: BaseException) -> str | None:
+def describe_disk_error(error: BaseException) -> str | None:
     """Return the message of a temporary disk error, or None for other errors.  A group must contain only temporary disk errors."""
     if isinstance(error, BaseExceptionGroup):
-        messages = [disk_trouble(part) for part in error.exceptions]
+        messages = [describe_disk_error(part) for part in error.exceptions]
         return None if None in messages else messages[0]
     return str(error) if isinstance(error, OSError) and error.errno in TROUBLE else None
 

@@ -23,7 +23,7 @@ import trio
 
 from ...sim.host import Host
 
-__all__ = ["Health", "Mode", "RefusedError", "agrees", "wall_clock"]
+__all__ = ["Health", "Mode", "RefusedError", "clock_is_in_sync", "wall_clock"]
 
 MAX_SKEW = 30.0
 """Seconds by which two clocks may differ."""
@@ -55,7 +55,7 @@ def wall_clock() -> float:
     return time.time()
 
 
-def agrees(differences: Sequence[float], nodes: int) -> bool:
+def clock_is_in_sync(differences: Sequence[float], nodes: int) -> bool:
     """Return True if the local clock agrees with a majority of all `nodes`, or with every peer that answered.
 
     `differences` are the offsets of the answering peers' clocks, in seconds.  With no answers the result is True.
@@ -109,7 +109,7 @@ class Health:
         async with trio.open_nursery() as nursery:
             for peer in self._host.peers:
                 nursery.start_soon(ask, peer)
-        self.clock_agrees = agrees(differences, 1 + len(self._host.peers))
+        self.clock_agrees = clock_is_in_sync(differences, 1 + len(self._host.peers))
 
     # -- memory -----------------------------------------------------------------------------------
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 import msgspec
 
 from ...sim.host import Disk
-from ..wal import WalCorruptionError, WalFile, files_of
+from ..wal import WalCorruptionError, WalFile, list_log_files
 from .document import Document
 from .sharing import SharedSync
 
@@ -58,7 +58,7 @@ class IntentLog:
         try:
             frames = [_decode(data) for data in await self._wal.recover()]
         except (WalCorruptionError, ValueError) as error:
-            for name in (await files_of(self._disk, self._path)).values():
+            for name in (await list_log_files(self._disk, self._path)).values():
                 await self._disk.rename(name, f"damaged/{name}")
             self._wal = WalFile(self._disk, self._path)
             await self._wal.recover()

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 
 from ...properties.history import Complete, Event, Incident, Invoke, Observe, Outcome, Value
-from ...properties.invariants.selectors import excused
+from ...properties.invariants.selectors import exemption_reason
 from ...properties.verdict import Evidence, Status, Verdict
 
 __all__ = [
@@ -269,7 +269,7 @@ class _DamageMonitor:
 
     def finish(self) -> Verdict:
         """Return a valid verdict, since no damage was unexplained."""
-        return Verdict(self.name, Status.VALID, excused(self.corrupted) if self.corrupted else "every node could use its files")
+        return Verdict(self.name, Status.VALID, exemption_reason(self.corrupted) if self.corrupted else "every node could use its files")
 
 
 def _corrupting_fault(event: Event) -> str:
@@ -539,7 +539,7 @@ class _CopiesMonitor(_InventoryMonitor):
 
     def finish(self) -> Verdict:
         """Return a valid verdict after a corrupting fault, which skips the check.  Otherwise defer to the base class."""
-        return Verdict(self.name, Status.VALID, excused(self.corrupted)) if self.corrupted else super().finish()
+        return Verdict(self.name, Status.VALID, exemption_reason(self.corrupted)) if self.corrupted else super().finish()
 
     def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         for node in [] if self.corrupted else nodes:

@@ -42,7 +42,7 @@ from .administration import Administration
 from .anchoring import Anchoring
 from .archive import Archive
 from .damaged import DamagedNode, is_joining, strip_advice
-from .disk_errors import disk_trouble, wait_for_disk
+from .disk_errors import describe_disk_error, wait_for_disk
 from .document import Document, Signed, digest_of, issue_document, parse_signed
 from .health import Health, RefusedError, wall_clock
 from .intents import IntentLog
@@ -600,7 +600,7 @@ def program(
             try:
                 await live(host)
             except (OSError, ExceptionGroup) as error:
-                trouble = disk_trouble(error)
+                trouble = describe_disk_error(error)
                 if trouble is None:
                     raise
             else:

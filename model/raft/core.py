@@ -24,7 +24,7 @@ from random import Random
 
 from .config import Config
 from .effects import Effects, Saved
-from .leading import Leading
+from .leading import LeaderRole
 from .messages import (
     Append,
     AppendReply,
@@ -43,7 +43,7 @@ from .snapshot import Snapshot
 __all__ = ["Raft"]
 
 
-class Raft(Leading):
+class Raft(LeaderRole):
     """The Raft state machine of one member.
 
     Callers may read, but not set, `role`, `term`, `vote`, `leader` (None if unknown), `log`, `commit`, `members`, `snapshot` and

@@ -20,13 +20,13 @@ from .progress import Progress
 from .role import Role
 from .transfer import Outgoing
 
-__all__ = ["Leading"]
+__all__ = ["LeaderRole"]
 
 GIVE_UP_TIMEOUTS = 10
 """A leader gives up on a joining or leaving host after this many maximum election timeouts without a reply."""
 
 
-class Leading(Member):
+class LeaderRole(Member):
     """The base class of `Raft` that implements the leader role."""
 
     __slots__ = (

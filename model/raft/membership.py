@@ -14,7 +14,7 @@ import msgspec
 
 from .messages import Entry
 
-__all__ = ["Members", "Membership", "MembershipError", "changed_members"]
+__all__ = ["Members", "Membership", "MembershipError", "apply_member_change"]
 
 
 class Members(msgspec.Struct, frozen=True, array_like=True, tag="members"):
@@ -27,7 +27,7 @@ class MembershipError(Exception):
     """A membership change was refused and had no effect.  The message gives the reason."""
 
 
-def changed_members(members: Sequence[str], add: str | None, remove: str | None) -> tuple[str, ...]:
+def apply_member_change(members: Sequence[str], add: str | None, remove: str | None) -> tuple[str, ...]:
     """Return the members after adding or removing one host.
 
     Raises:

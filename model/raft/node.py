@@ -38,9 +38,9 @@ import trio
 from ...properties.history import Value
 from ...sim.host import Message
 from .core import Raft
-from .membership import MembershipError, changed_members
+from .membership import MembershipError, apply_member_change
 from .messages import RaftMessage
-from .performer import Performer
+from .performer import EffectRunner
 from .role import Role
 from .snapshot import Snapshot
 from .state_machine import Snapshotting, StateMachine
@@ -57,7 +57,7 @@ __all__ = [
 ]
 
 
-class RaftNode(Performer):
+class RaftNode(EffectRunner):
     """One Raft member running on one host.
 
     A subclass can replace `core_class` or `session_class`.
@@ -160,7 +160,7 @@ class RaftNode(Performer):
             MembershipError: Another change is in progress, or the host is already a member, unknown or unresponsive.  Nothing changed.
         """
         core = self._require_leader()
-        changed_members(core.members, add, remove)
+        apply_member_change(core.members, add, remove)
         if self._changing or core.change_is_under_way():
             raise MembershipError("another change of the membership is under way; try again when it is done")
         self._changing = True
@@ -171,7 +171,7 @@ class RaftNode(Performer):
                 await trio.sleep(self._config.heartbeat)
                 self._require_leader()
             # An earlier leader's change may have taken effect during the wait.
-            members = changed_members(core.members, add, remove)
+            members = apply_member_change(core.members, add, remove)
             return await self._wait_applied(core.change_members(trio.current_time(), members))
         finally:
             self._changing = False

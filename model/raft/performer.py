@@ -23,12 +23,12 @@ from .state_machine import Snapshotting, StateMachine
 from .storage import RaftStorage
 from .waiting import LeadershipLostError, NotLeaderError, Waiter
 
-__all__ = ["Performer"]
+__all__ = ["EffectRunner"]
 
 _STATE = ("role", "term", "leader")
 
 
-class Performer:
+class EffectRunner:
     """Performs effects and reports state through `host.observe`.  See `RaftNode` for the arguments."""
 
     core_class: type[Raft] = Raft

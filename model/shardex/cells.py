@@ -20,7 +20,7 @@ from .postings import Vectors
 if TYPE_CHECKING:
     from .shard import Shard
 
-__all__ = ["CELL", "CellTable", "Cells", "into_cells"]
+__all__ = ["CELL", "CellTable", "Cells", "cluster_into_cells"]
 
 CELL = 100
 """Average number of postings in a cell.  Scoring the centers then costs a hundredth of scoring all postings."""
@@ -32,7 +32,7 @@ _AT_ONCE = 10_000
 """Vectors to score against all centers in one product.  Without batches, memory would be quadratic in the shard size."""
 
 
-def into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Vectors]:
+def cluster_into_cells(vectors: Vectors) -> tuple[NDArray[np.intp], NDArray[np.intp], Vectors]:
     """Cluster vectors into cells.
 
     Return the permutation that sorts them by cell, the start of each cell followed by the total count, and the centers as unit vectors.

@@ -34,7 +34,7 @@ PORTION = 4096
 
 _UUID = re.compile(r"\{?([0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12})\}?")
 
-Told = Callable[[int, int], None]
+ReadProgress = Callable[[int, int], None]
 """A progress callback that receives the amount read and the total."""
 
 
@@ -59,7 +59,7 @@ def document_id(name: object) -> int:
     return int(match[1].replace("-", ""), 16) if match else int.from_bytes(blake2b(name.encode(), digest_size=16).digest())
 
 
-def read_postings(path: Path, size: int | None, *, first: int | None = None, told: Told | None = None) -> Rows:
+def read_postings(path: Path, size: int | None, *, first: int | None = None, told: ReadProgress | None = None) -> Rows:
     """Read the postings in a file.  Vectors must have `size` elements, or as many as the first one if `size` is None.
 
     Rows without ids get the ids `first`, `first` + 1, and so on.  They are rejected if `first` is None.
@@ -76,7 +76,7 @@ def read_postings(path: Path, size: int | None, *, first: int | None = None, tol
     return rows
 
 
-def stream_postings(path: Path, size: int | None, *, first: int | None = None, told: Told | None = None) -> Iterator[Rows]:
+def stream_postings(path: Path, size: int | None, *, first: int | None = None, told: ReadProgress | None = None) -> Iterator[Rows]:
     """Yield the postings of a file in portions of about 1 MiB.  It is like `read_postings`, but does not look for duplicates."""
     empty = True
     for rows in _stream_table(path, size, first, told) if _is_numpy(path) else _stream_json(path, size, first, told):
@@ -105,7 +105,9 @@ def _require_first(path: Path, first: int | None) -> int:
 # -- numpy --------------------------------------------------------------------------------------------
 
 
-def _stream_table(path: Path, size: int | None, first: int | None, told: Told | None, *, only_vectors: bool = False) -> Iterator[Rows]:
+def _stream_table(
+    path: Path, size: int | None, first: int | None, told: ReadProgress | None, *, only_vectors: bool = False
+) -> Iterator[Rows]:
     for vectors, ids, row, total in read_portions(path):
         rows = Rows.room(len(vectors), 0)
         if ids is None or only_vectors:
@@ -125,7 +127,9 @@ def _stream_table(path: Path, size: int | None, first: int | None, told: Told | 
 # -- JSON ---------------------------------------------------------------------------------------------
 
 
-def _stream_json(path: Path, size: int | None, first: int | None, told: Told | None, *, only_vectors: bool = False) -> Iterator[Rows]:
+def _stream_json(
+    path: Path, size: int | None, first: int | None, told: ReadProgress | None, *, only_vectors: bool = False
+) -> Iterator[Rows]:
     waiting: list[tuple[str, Posting]] = []
     for count, (where, value) in enumerate(read_values(path, told)):
         try:

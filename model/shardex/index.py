@@ -49,7 +49,7 @@ from .replay import LOG, SHARDS, Progress, Replay
 from .search import Found, View, search_view
 from .settings import Config
 
-__all__ = ["Shardex", "Stats", "explained"]
+__all__ = ["Shardex", "Stats", "explain_os_error"]
 
 
 class Stats(msgspec.Struct, frozen=True):
@@ -139,7 +139,7 @@ class Shardex:
             finally:
                 lock.release()
         except OSError as error:
-            raise explained(directory, error) from error
+            raise explain_os_error(directory, error) from error
         return cls.open(directory, progress=progress)
 
     @classmethod
@@ -194,7 +194,7 @@ class Shardex:
             if lock is not None:
                 lock.restore()
             if isinstance(error, OSError):
-                raise explained(directory, error) from error
+                raise explain_os_error(directory, error) from error
             if isinstance(error, LogDamageError):
                 raise DamageError(str(error)) from error
             raise
@@ -229,7 +229,7 @@ class Shardex:
             if manifest.generation == before.generation:
                 if failure is None:
                     return index._begin(replay)
-                raise explained(directory, failure) if isinstance(failure, OSError) else failure
+                raise explain_os_error(directory, failure) if isinstance(failure, OSError) else failure
 
     # ---- reading
 
@@ -504,7 +504,7 @@ class Shardex:
         self.close()
 
 
-def explained(directory: Path, error: OSError) -> ShardexError:
+def explain_os_error(directory: Path, error: OSError) -> ShardexError:
     """Convert an OSError into a `DirectoryError` that suggests a remedy."""
     advice = {
         errno.ENOSPC: "free some space",

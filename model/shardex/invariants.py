@@ -27,7 +27,7 @@ from math import hypot
 from typing import Any, ClassVar, NamedTuple, cast
 
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
-from ...properties.invariants.selectors import Pairing, excused, listed
+from ...properties.invariants.selectors import Pairing, exemption_reason, format_items
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
 
 __all__ = [
@@ -43,8 +43,8 @@ __all__ = [
     "VerifyIsRight",
     "WholeTransactions",
     "found",
+    "make_posting_vector",
     "starts",
-    "vector_of",
 ]
 
 VECTOR_SIZE = 4
@@ -58,7 +58,7 @@ HOPELESS = frozenset({"misdirected-write", "lost-fsync", "disk-swap", "disk-loss
 """Fault kinds after which a single host can neither keep its guarantees nor detect its losses."""
 
 
-def vector_of(document: int, start: int) -> tuple[float, ...]:
+def make_posting_vector(document: int, start: int) -> tuple[float, ...]:
     """Return the unit vector of a posting, derived from a hash of its document and start."""
     numbers = [byte - 127.5 for byte in blake2b(f"{document}/{start}".encode(), digest_size=VECTOR_SIZE).digest()]
     length = hypot(*numbers)
@@ -73,7 +73,7 @@ class Look(NamedTuple):
     scores: tuple[float, ...]
 
 
-def looks(operation: Operation) -> list[Look]:
+def get_search_results(operation: Operation) -> list[Look]:
     """Return the search results of a successful search or audit, and an empty list for any other operation."""
     if not operation.ok or operation.function not in ("search", "audit"):
         return []
@@ -83,7 +83,7 @@ def looks(operation: Operation) -> list[Look]:
 
 def found(operation: Operation) -> Iterator[Value] | None:
     """Iterate over (probe, document, start) for each posting that an operation found.  Return None if it has no search result."""
-    seen = looks(operation)
+    seen = get_search_results(operation)
     return ((look.probe, *posting) for look in seen for posting in look.postings) if seen else None
 
 
@@ -116,7 +116,7 @@ def written(operation: Operation | Invoke) -> tuple[Text, int] | None:
     return None
 
 
-def cleared(operation: Operation | Invoke) -> int | None:
+def get_cleared_document(operation: Operation | Invoke) -> int | None:
     """Return the document whose existing postings a remove or replace deletes.  Return None for other operations."""
     match operation.function, operation.argument:
         case "remove", int(document):
@@ -211,14 +211,14 @@ class _Past:
             if "transactions" in event.values:
                 self.unsynced.opened(event, cast("int", event.values["transactions"]))
         if isinstance(event, Invoke):
-            document, text = cleared(event), written(event)
+            document, text = get_cleared_document(event), written(event)
             if document is not None:
                 self.clearings.setdefault(document, {})[event.operation] = None
             if text is not None:
                 self.counts[text[0]] = text[1]
         operation = self._pairing.feed(event)
         if operation is not None:
-            document, text = cleared(operation), written(operation)
+            document, text = get_cleared_document(operation), written(operation)
             if document is not None and operation.completed is not None:
                 self.clearings[document][operation.id] = operation
             if text is not None:
@@ -267,7 +267,7 @@ class _Monitor:
 
     def feed(self, event: Event) -> Verdict | None:
         operation = self.past.feed(event)
-        for look in looks(operation) if operation is not None else ():
+        for look in get_search_results(operation) if operation is not None else ():
             assert operation is not None
             self.seen += 1
             verdict = None if self.past.hopeless else self.rule.judge(operation, look, self.past)
@@ -278,7 +278,7 @@ class _Monitor:
     def finish(self) -> Verdict:
         """Return a valid verdict, because no search violated the property."""
         if self.past.hopeless:
-            return Verdict(self.rule.name, Status.VALID, excused(self.past.hopeless))
+            return Verdict(self.rule.name, Status.VALID, exemption_reason(self.past.hopeless))
         return Verdict(self.rule.name, Status.VALID, f"{self.seen} searches, and {self.rule.held}" if self.seen else "no search succeeded")
 
 
@@ -302,7 +302,7 @@ class AcknowledgedIsFound(_Rule):
                 continue
             missing = [(text.document, start) for start in starts(text.version, past.counts[text]) if start not in there.get(text, ())]
             if missing and not past.may_be_cleared(text, write) and not past.excused(cast("int", write.result)):
-                return self.invalid("lost", f"postings {listed(missing)} were acknowledged, and are not found", write, operation)
+                return self.invalid("lost", f"postings {format_items(missing)} were acknowledged, and are not found", write, operation)
         return None
 
 
@@ -398,8 +398,8 @@ class ExactIsBruteForce(_Rule):
 
     def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
         """Check the scores and their order against brute force."""
-        probe = vector_of(look.probe, 0)
-        scores = [sumprod(vector_of(*posting), probe) for posting in look.postings]
+        probe = make_posting_vector(look.probe, 0)
+        scores = [sumprod(make_posting_vector(*posting), probe) for posting in look.postings]
         for posting, score, told in zip(look.postings, scores, look.scores, strict=True):
             if abs(score - told) > TOLERANCE:
                 reason = f"the search for vector {look.probe} found posting {posting} with score {told:.4f}, and it has {score:.4f}"
@@ -462,7 +462,7 @@ class _GapsMonitor:
     def finish(self) -> Verdict:
         """Return a valid verdict, because no unreported loss was found."""
         if self._past.hopeless:
-            return Verdict(self._name, Status.VALID, excused(self._past.hopeless))
+            return Verdict(self._name, Status.VALID, exemption_reason(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{len(self._given)} transactions were acknowledged, and none is missing without a report")
 
 
@@ -507,7 +507,7 @@ class _Verifications:
 
     def finish(self) -> Verdict:
         if self._past.hopeless:
-            return Verdict(self._name, Status.VALID, excused(self._past.hopeless))
+            return Verdict(self._name, Status.VALID, exemption_reason(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{self._count} verifications, and none missed a loss or raised a false alarm")
 
 
@@ -554,7 +554,9 @@ class _FilesIntactMonitor:
         """Return the first inconsistency, or a valid verdict if there was none."""
         if self._wrong is not None:
             return self._wrong
-        return Verdict(self._name, Status.VALID, excused(self._damaged) if self._damaged else "nothing was given up, or found inconsistent")
+        return Verdict(
+            self._name, Status.VALID, exemption_reason(self._damaged) if self._damaged else "nothing was given up, or found inconsistent"
+        )
 
 
 def _describe_losses(event: Observe) -> list[tuple[str, str]]:

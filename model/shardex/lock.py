@@ -13,7 +13,7 @@ from pathlib import Path
 from ..wal.ordinary import try_lock
 from .errors import BusyError
 
-__all__ = ["Lock", "left_behind"]
+__all__ = ["Lock", "read_crashed_activity"]
 
 FILE = "lock"
 
@@ -66,7 +66,7 @@ class Lock:
                 os.close(descriptor)
 
 
-def left_behind(directory: Path) -> str | None:
+def read_crashed_activity(directory: Path) -> str | None:
     """Return the activity of a crashed owner, an empty string after a clean exit, or None while the lock is held."""
     try:
         descriptor = os.open(directory / FILE, os.O_RDONLY)

@@ -13,7 +13,7 @@ from zlib import crc32
 
 import msgspec
 
-from ..wal.ordinary import read_file, replace_ordinary
+from ..wal.ordinary import read_file, replace_file_atomically
 from .errors import DamageError, DirectoryError, StorageError
 from .settings import Config
 
@@ -111,7 +111,7 @@ def write_manifest(directory: Path, manifest: Manifest) -> None:
     """
     data = manifest.encode()
     for name in FILES:
-        replace_ordinary(directory / name, data)
+        replace_file_atomically(directory / name, data)
 
 
 def is_written(directory: Path, manifest: Manifest) -> bool:

@@ -15,7 +15,7 @@ import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
 from ..wal.ordinary import sync_directory
-from ..wal.planted import EndsEarly, IgnoresMark, Patient, Unsettled
+from ..wal.planted import EndsEarly, IgnoresFsyncErrors, IgnoresMark, SkipsSpareSync
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
 from .flushing import Flush
@@ -83,7 +83,7 @@ class FsyncErrorLeftToTheNext(ShardexScenario):
     class index(Shardex):  # noqa: N801
         """An index whose log ignores fsync errors."""
 
-        log_type = Patient
+        log_type = IgnoresFsyncErrors
 
 
 class _OneByOne(SegmentedLog):
@@ -450,7 +450,7 @@ class SpareNotSynced(ShardexScenario):
     class index(Shardex):  # noqa: N801
         """An index whose log does not sync the renaming of spare segments."""
 
-        log_type = Unsettled
+        log_type = SkipsSpareSync
 
 
 class NewestSegmentNotMissed(LostFiles):

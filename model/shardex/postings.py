@@ -18,7 +18,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from .errors import InputError
 
-__all__ = ["LARGEST_DOCUMENT", "Mask", "Posting", "Rows", "Transaction", "Vectors", "as_documents", "as_vectors", "document_of"]
+__all__ = ["LARGEST_DOCUMENT", "Mask", "Posting", "Rows", "Transaction", "Vectors", "as_documents", "as_vectors", "join_document_id"]
 __all__ += ["check_name", "rows_per_portion"]
 
 Mask = NDArray[np.bool_]
@@ -152,7 +152,7 @@ class Rows:
 
     def keys(self) -> NDArray[np.void]:
         """Return one sortable key per posting, made of its document, start and length."""
-        return keys_of(self.documents, self.spans)
+        return pack_posting_keys(self.documents, self.spans)
 
     def check_unique(self) -> None:
         """Check that no two postings have the same document, start and length.
@@ -168,11 +168,11 @@ class Rows:
             at = int(first[counts > 1].min())
             again = int(np.flatnonzero(keys == keys[at])[1])
             start, length = map(int, self.spans[at])
-            what = f"document {self.names[at] or format(document_of(self.documents[at]), '032x')}, start {start}, length {length}"
+            what = f"document {self.names[at] or format(join_document_id(self.documents[at]), '032x')}, start {start}, length {length}"
             raise InputError(f"postings {at} and {again} are both {what}: give each span of a document its own start and length")
 
 
-def keys_of(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray[np.void]:
+def pack_posting_keys(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray[np.void]:
     """Pack the document, start and length of each posting into a 24-byte key."""
     keys = np.empty((len(documents), 3), ">u8")
     keys[:, :2] = documents
@@ -180,7 +180,7 @@ def keys_of(documents: NDArray[np.uint64], spans: NDArray[np.uint32]) -> NDArray
     return keys.view("S24").reshape(-1) if len(keys) else np.empty(0, "S24")
 
 
-def document_of(halves: NDArray[np.uint64]) -> int:
+def join_document_id(halves: NDArray[np.uint64]) -> int:
     """Join two 64-bit halves into a document id."""
     return int(halves[0]) << 64 | int(halves[1])
 

@@ -22,8 +22,8 @@ from ..wal.reading import find_segments
 from ..wal.report import Damage
 from ..wal.report import DamageError as LogDamageError
 from .errors import DamageError, DirectoryError, StorageError, UnknownOutcomeError
-from .index import Shardex, explained
-from .lock import Lock, left_behind
+from .index import Shardex, explain_os_error
+from .lock import Lock, read_crashed_activity
 from .log_checks import describe_missing_mark, open_mark
 from .manifest import FILES, Lost, Manifest, read_manifest, write_manifest
 from .replay import LOG, SHARDS, Progress
@@ -94,7 +94,7 @@ class CrashRecovery:
         """
         found = []
         try:
-            work = left_behind(self.directory)
+            work = read_crashed_activity(self.directory)
             if work is None:
                 return ()
             if work:
@@ -102,7 +102,7 @@ class CrashRecovery:
             found += self._check_manifests()
             found += [f"{damage.file} is damaged: {damage.reason}" for damage in self._find_recent_damage()]
         except OSError as error:
-            raise explained(self.directory, error) from error
+            raise explain_os_error(self.directory, error) from error
         except LogDamageError as error:  # a newer version wrote it
             raise DirectoryError(str(error)) from error
         return tuple(found)
@@ -201,7 +201,7 @@ class CrashRecovery:
                 finally:
                     lock.restore()
             except OSError as error:
-                raise explained(self.directory, error) from error
+                raise explain_os_error(self.directory, error) from error
 
     @contextmanager
     def _timed(self, phase: str) -> Iterator[None]:

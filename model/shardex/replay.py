@@ -11,7 +11,7 @@ from pathlib import Path
 
 import numpy as np
 
-from ..wal.ordinary import make_directory, read_file, replace_ordinary
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
@@ -91,7 +91,7 @@ class Replay:
         """Copy a damaged file to the folder `damaged` for later inspection.  Ignore errors."""
         with suppress(OSError):
             make_directory(self._damaged)
-            replace_ordinary(self._damaged / path.name, read_file(path))
+            replace_file_atomically(self._damaged / path.name, read_file(path))
 
     # ---- the log
 

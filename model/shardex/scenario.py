@@ -46,8 +46,8 @@ from .invariants import (
     VerifyIsRight,
     WholeTransactions,
     found,
+    make_posting_vector,
     starts,
-    vector_of,
 )
 from .settings import Config
 
@@ -77,7 +77,7 @@ def server(index_type: type[Shardex] | None, verify: Callable[[str], Verificatio
             host.observe(phase="recovery")
             try:
                 observe_verification(host, verify)
-                index = opened(host, index_type, plainly=plainly)
+                index = open_or_recover(host, index_type, plainly=plainly)
             except (DirectoryError, StorageError) as error:  # the disk is full or failing
                 host.observe(refused=str(error))
                 await trio.sleep(0.05)
@@ -99,14 +99,14 @@ def observe_verification(host: Host, verify: Callable[[str], Verification | None
             host.observe(verified=result.transactions, findings=result.wrong, unchecked=result.unchecked)
 
 
-def opened(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
+def open_or_recover(host: Host, index_type: type[Shardex] | None, *, plainly: bool) -> Shardex:
     """Recover or create the index, and return it.  With `plainly`, try a plain open first."""
     from .recovery import CrashRecovery  # noqa: PLC0415  # needs numpy, and listing the scenario must not
 
     sizes = {name: host.settings[name] for name in SIZES if name in host.settings}
     recovery = CrashRecovery("index", msgspec.structs.replace(SETTINGS, **sizes))
     recovery.index_type = index_type or recovery.index_type
-    progress = partial(told, host)
+    progress = partial(observe_publish_phase, host)
     refused: tuple[str, ...] = ()
     if plainly:
         try:
@@ -130,7 +130,7 @@ def observe_opening(host: Host, index: Shardex, wrong: tuple[str, ...]) -> None:
     host.observe(lost=lost, wrong=wrong, transactions=index.transactions, **files)
 
 
-def told(host: Host, phase: str, done: int, total: int) -> None:
+def observe_publish_phase(host: Host, phase: str, done: int, total: int) -> None:
     """Observe the phase `publish` once the new shards are written, so that faults can target the short time before the manifest is."""
     if phase == "write shards" and done == total:
         host.observe(phase="publish")
@@ -184,7 +184,7 @@ def answer(index: Shardex, request: Value) -> Value:
     match request:
         case ("add" | "add_unsynced" as how, int(document), int(count), int(version)):
             name = f"document {document}".ljust(PADDING)
-            postings = [Posting(document, start, 1, vector_of(document, start), name) for start in starts(version, count)]
+            postings = [Posting(document, start, 1, make_posting_vector(document, start), name) for start in starts(version, count)]
             return "done", index.add_postings(postings, replace=version > 0, durable=how == "add")
         case ("remove", int(document)):
             return "done", index.remove_documents([document])
@@ -206,7 +206,7 @@ def look(index: Shardex, probe: int, *, exact: bool) -> Value:
 
     An approximate search also returns every posting, because `k` exceeds their number.
     """
-    hits = index.search(vector_of(probe, 0), EVERYTHING, exact=exact)
+    hits = index.search(make_posting_vector(probe, 0), EVERYTHING, exact=exact)
     return probe, tuple((hit.document, hit.start) for hit in hits), tuple(round(hit.score, 5) for hit in hits)
 
 

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from .cells import Cells, CellTable
-from .postings import Mask, Rows, Vectors, document_of
+from .postings import Mask, Rows, Vectors, join_document_id
 from .shard import Shard
 
 __all__ = ["Found", "Part", "View", "search_view"]
@@ -148,7 +148,7 @@ class _Best:
         for owner, number, score in zip(self._owners.tolist(), self._numbers.tolist(), self._scores.tolist(), strict=True):
             rows = view.pending if owner < 0 else view.parts[owner].shard
             start, length = rows.spans[number].tolist()
-            found.append(Found(document_of(rows.documents[number]), start, length, score, rows.names[number]))
+            found.append(Found(join_document_id(rows.documents[number]), start, length, score, rows.names[number]))
         found.sort(key=lambda one: (-one.score, one[:3]))
         return found[: self._k]
 

@@ -23,8 +23,8 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from ..wal.ordinary import replace_ordinary
-from .cells import into_cells
+from ..wal.ordinary import replace_file_atomically
+from .cells import cluster_into_cells
 from .errors import DamageError, StorageError
 from .filters import new_filter
 from .postings import Rows, Vectors
@@ -48,12 +48,12 @@ def write_shard(path: Path, rows: Rows, filter_bits: int) -> None:
     Raises:
         OSError: The file cannot be written.
     """
-    replace_ordinary(path, encode(rows, filter_bits))
+    replace_file_atomically(path, encode(rows, filter_bits))
 
 
 def encode(rows: Rows, filter_bits: int) -> bytes:
     """Return the content of a shard file for `rows`."""
-    order, starts, centers = into_cells(rows.vectors)
+    order, starts, centers = cluster_into_cells(rows.vectors)
     rows = rows.take(order)
     vectors = rows.vectors.astype("<f4")
     checksums = [crc32(vectors[start:end].data) for start, end in pairwise(starts.tolist())]

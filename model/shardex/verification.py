@@ -14,7 +14,7 @@ from ..wal.report import DamageError as LogDamageError
 from .changes import Changes
 from .errors import BusyError, DamageError, DirectoryError, ShardexError
 from .filters import may_hold
-from .index import explained
+from .index import explain_os_error
 from .log_checks import LOG, describe_missing_mark, find_damage, open_mark
 from .manifest import FILES, Lost, Manifest, check_manifests
 from .placement import centroid
@@ -80,7 +80,7 @@ class Verifier:
             try:
                 found = self._verify(manifest, damaged, progress)
             except OSError as error:
-                raise explained(self.directory, error) from error
+                raise explain_os_error(self.directory, error) from error
             except LogDamageError as error:  # a newer version wrote it
                 raise DirectoryError(str(error)) from error
             if not found.wrong or check_manifests(self.directory)[0].generation == manifest.generation:

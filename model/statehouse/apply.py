@@ -19,7 +19,7 @@ from .grpc_status import RESPONSE_LIMIT
 from .messages import Operation, ReplayEvent, encode
 from .records import decode_value
 from .transactions import TooLarge, check_number
-from .values import MOST, MalformedError, as_read
+from .values import MOST, MalformedError, round_trip_value
 
 __all__ = ["PATH", "Change", "check_readable", "decode_apply", "encode_apply", "encode_text"]
 
@@ -55,8 +55,8 @@ def encode_text(value: dict[str, Any]) -> bytes:
         if decode_value(text) == value and not _is_doubtful(value, text):
             return text
     except (TypeError, ValueError, OverflowError, RecursionError):
-        pass  # `as_read` below raises the precise error
-    return _encode_text(as_read(value))
+        pass  # `round_trip_value` below raises the precise error
+    return _encode_text(round_trip_value(value))
 
 
 def _is_doubtful(value: dict[str, Any], text: bytes) -> bool:
@@ -111,7 +111,7 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
             if text is not None:
                 value = decode_value(text)
                 if _is_doubtful(value, text):
-                    as_read(value)
+                    round_trip_value(value)
                 check_readable(txn_id, change[2], value, len(data))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedError(f"the request is not a valid transaction: {error}") from None

@@ -35,7 +35,7 @@ import trio
 from . import messages as m
 from .apply import PATH, Change, encode_apply, encode_text
 from .grpc_address import split_address
-from .grpc_channel import Channel, LostError, request_block
+from .grpc_channel import Channel, LostError, encode_request_headers
 from .grpc_status import RpcError
 
 __all__ = [
@@ -248,7 +248,7 @@ class Statehouse:
         block = self._blocks.get(method)
         if block is None:
             path = method if method.startswith("/") else f"/{m.SERVICE}/{method}"
-            block = self._blocks[method] = request_block(path, self._url)
+            block = self._blocks[method] = encode_request_headers(path, self._url)
         return block
 
     async def _connect(self, attempts: _Attempts) -> Channel:

@@ -31,7 +31,19 @@ from typing import TYPE_CHECKING, Any, Self
 import trio
 from trio.lowlevel import Abort, Task, current_task, reschedule, spawn_system_task, wait_task_rescheduled
 
-from .records import DEFAULT_NAMESPACE, Cell, Changes, Event, RecordKey, Records, State, Transaction, encode_value, event_of, state_of
+from .records import (
+    DEFAULT_NAMESPACE,
+    Cell,
+    Changes,
+    Event,
+    RecordKey,
+    Records,
+    State,
+    Transaction,
+    build_replay_event,
+    decode_cell,
+    encode_value,
+)
 from .recovery import CommitMark, DirectoryLock, Recovery, explain
 from .settings import Settings
 from .snapshots import Snapshots, encode_snapshot
@@ -55,6 +67,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AlreadyCommitted",
+    "CommitCallback",
     "DamageError",
     "DirectoryError",
     "Engine",
@@ -65,7 +78,6 @@ __all__ = [
     "Settings",
     "State",
     "StorageError",
-    "Told",
     "TooLarge",
     "TransactionError",
     "Unknown",
@@ -84,7 +96,7 @@ LARGE = 1000
 MAX_TIMEOUT = 10 * 365 * 86400.0
 
 
-Told = Callable[[int | Exception], None]
+CommitCallback = Callable[[int | Exception], None]
 """A callback that receives the result of a commit: its `commit_ts` or an exception."""
 
 
@@ -93,7 +105,7 @@ class _Waiting:
 
     __slots__ = ("staged", "told", "whole")
 
-    def __init__(self, staged: Staged, told: Told, *, whole: bool) -> None:
+    def __init__(self, staged: Staged, told: CommitCallback, *, whole: bool) -> None:
         self.staged = staged
         self.told = told
         self.whole = whole
@@ -296,7 +308,7 @@ class Engine:
             raise results[0]
         return results[0]
 
-    def submit(self, txn: str, told: Told) -> _Waiting:
+    def submit(self, txn: str, told: CommitCallback) -> _Waiting:
         """Start a commit, and pass its result to the callback `told`, possibly before returning.
 
         Raises:
@@ -305,7 +317,7 @@ class Engine:
         staged = self._transactions.open(txn, trio.current_time())
         return self._submit(_Waiting(staged, told, whole=False))
 
-    def apply(self, txn: str, writes: dict[RecordKey, bytes | None], told: Told) -> None:
+    def apply(self, txn: str, writes: dict[RecordKey, bytes | None], told: CommitCallback) -> None:
         """Commit a whole transaction under a client-chosen id, and pass the result to the callback `told`.
 
         Each value in `writes` is JSON text, or None for a delete.  A failed transaction is aborted, so that a late duplicate of the request
@@ -594,7 +606,7 @@ class Engine:
 
     def get(self, record: RecordKey) -> State:
         """Return the current state of a record."""
-        return state_of(self._records.cell(_normalize_key(record)))
+        return decode_cell(self._records.cell(_normalize_key(record)))
 
     def get_at_version(self, record: RecordKey, version: int) -> State:
         """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written.
@@ -606,16 +618,16 @@ class Engine:
         record = _normalize_key(record)
         now = self._records.cell(record)
         if version == now.version:
-            return state_of(now)
+            return decode_cell(now)
         if not 0 < version < now.version:
-            return state_of(Cell(None, 0, 0))
+            return decode_cell(Cell(None, 0, 0))
         try:
             found = self._storage.written(record, version)
         except OSError as error:
             raise _build_read_error(error) from error
         if found is None:
             raise _build_missing_version_error(record, version)
-        return state_of(Cell(found[0].value, version, found[1]))
+        return decode_cell(Cell(found[0].value, version, found[1]))
 
     def list_keys(self, namespace: str, agent_id: str) -> list[str]:
         """Return the sorted keys of an agent's records, without deleted ones."""
@@ -623,7 +635,7 @@ class Engine:
 
     def scan(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, State]]:
         """Return (key, state) for an agent's records whose keys start with `prefix`, sorted by key and without deleted ones."""
-        return [(key, state_of(cell)) for key, cell in self.cells(namespace, agent_id, prefix)]
+        return [(key, decode_cell(cell)) for key, cell in self.cells(namespace, agent_id, prefix)]
 
     def cells(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, Cell]]:
         """Return the same records as `scan`, but leave the values as JSON text, which is faster."""
@@ -646,7 +658,7 @@ class Engine:
         try:
             while (portion := await self.blocking(next, portions, None)) is not None:
                 for transaction in portion:
-                    event = event_of(transaction, agent)
+                    event = build_replay_event(transaction, agent)
                     for key, _, version in event.operations:
                         if latest.get(key) == version:
                             del latest[key]

@@ -16,10 +16,10 @@ from typing import Self
 
 import trio
 
-from .grpc_http2 import CANCEL, Away, Data, Event, Fields, Http2, Reset, fields_block
+from .grpc_http2 import CANCEL, Data, Event, Fields, GoAway, Http2, Reset, encode_header_block
 from .grpc_status import frame, read_message, read_status
 
-__all__ = ["Channel", "LostError", "request_block"]
+__all__ = ["Channel", "LostError", "encode_request_headers"]
 
 READ = 65536
 SOON = 0.3
@@ -33,13 +33,13 @@ class LostError(Exception):
     """The connection ended before the response arrived.  The server may or may not have executed the call."""
 
 
-def request_block(path: str, authority: str) -> bytes:
+def encode_request_headers(path: str, authority: str) -> bytes:
     """Encode the request headers for a method.  The result can be reused for every call."""
     pairs = [
         *((":method", "POST"), (":scheme", "http"), (":path", path), (":authority", authority)),
         *(("te", "trailers"), ("content-type", "application/grpc"), ("user-agent", "killpoint-statehouse")),
     ]
-    return fields_block([(name.encode("ascii"), value.encode("idna" if name == ":authority" else "ascii")) for name, value in pairs])
+    return encode_header_block([(name.encode("ascii"), value.encode("idna" if name == ":authority" else "ascii")) for name, value in pairs])
 
 
 class Channel:
@@ -102,7 +102,7 @@ class Channel:
         number = self._number
         messages: list[bytes] = []
         for event in await self._exchange():
-            if type(event) is Away:
+            if type(event) is GoAway:
                 self._leaving = True
                 if event.last < number:
                     raise LostError(f"the server takes no new calls: {event.text}")

@@ -22,7 +22,7 @@ try:
 except ImportError:
     raise ImportError("Statehouse reads HTTP/2 with the library hpack: pip install 'killpoint[statehouse]'") from None
 
-__all__ = ["CANCEL", "NO_ERROR", "REFUSED_STREAM", "Away", "Data", "Event", "Fields", "Http2", "Reset", "fields_block"]
+__all__ = ["CANCEL", "NO_ERROR", "REFUSED_STREAM", "Data", "Event", "Fields", "GoAway", "Http2", "Reset", "encode_header_block"]
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
@@ -98,7 +98,7 @@ class Reset:
 
 
 @dataclass(slots=True)
-class Away:
+class GoAway:
     """A GOAWAY frame: the peer accepts no new streams, and has not processed those above `last`."""
 
     last: int
@@ -106,7 +106,7 @@ class Away:
     text: str
 
 
-Event: TypeAlias = Fields | Data | Reset | Away
+Event: TypeAlias = Fields | Data | Reset | GoAway
 
 
 class _ProtocolViolation(Exception):  # noqa: N818  # never leaves this module
@@ -133,7 +133,7 @@ class _Stream:
     local_ended: bool = False
 
 
-def fields_block(fields: Iterable[tuple[bytes, bytes]]) -> bytes:
+def encode_header_block(fields: Iterable[tuple[bytes, bytes]]) -> bytes:
     """Encode header fields as HPACK literals, which leave the compression table unchanged."""
     out = bytearray()
     for name, value in fields:
@@ -192,7 +192,7 @@ class Http2:
     # -- sending --------------------------------------------------------------------------------------
 
     def request(self, block: bytes, body: bytes) -> int:
-        """Open a stream, send the headers `block` (see `fields_block`) and the whole body, and return the stream id."""
+        """Open a stream, send the headers `block` (see `encode_header_block`) and the whole body, and return the stream id."""
         stream = self._next
         self._next += 2
         state = self._streams[stream] = _Stream(self._stream_room, self._window)
@@ -439,7 +439,7 @@ class Http2:
             if len(payload) < 8 or stream:
                 raise _ProtocolViolation(FRAME_SIZE_ERROR, "a GOAWAY frame must have at least 8 bytes and stream id 0")
             last, code = int.from_bytes(payload[:4], "big") & LARGEST, int.from_bytes(payload[4:8], "big")
-            events.append(Away(last, code, payload[8:].decode("utf-8", "replace")))
+            events.append(GoAway(last, code, payload[8:].decode("utf-8", "replace")))
         elif kind == PUSH_PROMISE:
             raise _ProtocolViolation(PROTOCOL_ERROR, "server push is not supported")
 

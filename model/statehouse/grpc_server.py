@@ -27,8 +27,8 @@ from typing import TypeAlias
 
 import trio
 
-from .grpc_http2 import HEADER_LIMIT, Data, Fields, Http2, Reset, fields_block
-from .grpc_status import MESSAGE_LIMIT, RpcError, Status, frame, read_message, read_timeout, trailers_of
+from .grpc_http2 import HEADER_LIMIT, Data, Fields, Http2, Reset, encode_header_block
+from .grpc_status import MESSAGE_LIMIT, RpcError, Status, build_trailers, frame, read_message, read_timeout
 
 __all__ = ["Duplex", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming", "Wakeup"]
 
@@ -86,8 +86,8 @@ _TOO_MUCH = f"this connection has {UNFINISHED} bytes in unfinished requests"
 _TOO_MANY = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 """Errors of `accept` that leave the connection in the backlog."""
 
-_HEADERS = fields_block([(b":status", b"200"), (b"content-type", b"application/grpc")]).replace(b"\0\x07:status\x03200", b"\x88")
-_DONE = fields_block([(b"grpc-status", b"0")])
+_HEADERS = encode_header_block([(b":status", b"200"), (b"content-type", b"application/grpc")]).replace(b"\0\x07:status\x03200", b"\x88")
+_DONE = encode_header_block([(b"grpc-status", b"0")])
 
 
 @dataclass(slots=True, eq=False)
@@ -349,7 +349,7 @@ class _Connection:
             self._calls[event.stream] = _Call(event.stream, fields[b":path"], inf)
             return
         if not fields.get(b"content-type", b"").startswith(b"application/grpc") or fields.get(b":method") != b"POST":
-            self.http.finish(event.stream, fields_block([(b":status", b"415")]))
+            self.http.finish(event.stream, encode_header_block([(b":status", b"415")]))
             return
         call = self._calls[event.stream] = _Call(event.stream, fields.get(b":path", b""), inf)
         if event.oversized:
@@ -512,7 +512,7 @@ class _Connection:
     def _fail(self, call: _Call, error: RpcError) -> None:
         if call.stream in self._calls:
             self._forget(call.stream)
-            self.http.finish(call.stream, (_HEADERS if call.scope is None else b"") + fields_block(trailers_of(error)))
+            self.http.finish(call.stream, (_HEADERS if call.scope is None else b"") + encode_header_block(build_trailers(error)))
 
     def _forget(self, stream: int) -> None:
         """Drop a call's state, and cancel its streaming task if it has one."""

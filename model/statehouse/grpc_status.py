@@ -9,7 +9,7 @@ from types import MappingProxyType
 from urllib.parse import unquote_to_bytes
 
 __all__ = ["MESSAGE_LIMIT", "RESPONSE_LIMIT", "RpcError", "Status"]
-__all__ += ["frame", "read_message", "read_status", "read_timeout", "timeout_field", "trailers_of"]
+__all__ += ["build_trailers", "format_grpc_timeout", "frame", "read_message", "read_status", "read_timeout"]
 
 RESPONSE_LIMIT = 4 * 2**20
 """Bytes of the largest message that gRPC clients accept by default.  The public Statehouse client cannot raise this limit."""
@@ -58,7 +58,7 @@ _LONGEST = 4000
 _UNSAFE = re.compile(rb"[^ -$&-~]")
 
 
-def trailers_of(error: RpcError) -> list[tuple[bytes, bytes]]:
+def build_trailers(error: RpcError) -> list[tuple[bytes, bytes]]:
     """Return the trailers that end a call with `error`.  The message is percent-encoded, because trailers are ASCII."""
     text = error.message
     while len(message := _UNSAFE.sub(lambda found: b"%%%02X" % found.group()[0], text.encode("utf-8", "replace"))) > _LONGEST:
@@ -98,7 +98,7 @@ def read_timeout(field: bytes) -> float | None:
     return int(digits) * _UNITS[unit]
 
 
-def timeout_field(seconds: float) -> bytes:
+def format_grpc_timeout(seconds: float) -> bytes:
     """Format seconds as a `grpc-timeout` header, in milliseconds if they fit."""
     milliseconds = max(int(seconds * 1000), 1)
     return b"%dm" % milliseconds if milliseconds < 10**8 else b"%dS" % min(milliseconds // 1000, 10**8 - 1)

@@ -27,9 +27,9 @@ from typing import Any, ClassVar, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from ...properties._support.batch_monitor import Collecting
+from ...properties._support.batch_monitor import BatchMonitor
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
-from ...properties.invariants.selectors import Pairing, excused
+from ...properties.invariants.selectors import Pairing, exemption_reason
 from ...properties.isolation import Isolation
 from ...properties.linearizability.checker import Linearizable
 from ...properties.models.versioned_register import VersionedRegister
@@ -94,11 +94,11 @@ def histories(operation: Operation) -> Iterator[tuple[str, list[Entry]]]:
     if operation.ok and operation.function == "replay":
         yield cast("str", operation.argument), [Entry(*entry) for entry in cast("tuple[Any, ...]", operation.result)]
     elif operation.ok and operation.function == "audit":
-        for agent, history, _, _ in audited(operation):
+        for agent, history, _, _ in get_audit_result(operation):
             yield agent, [Entry(*entry) for entry in history]
 
 
-def audited(operation: Operation) -> tuple[tuple[str, tuple[Any, ...], tuple[Value, ...], tuple[str, ...]], ...]:
+def get_audit_result(operation: Operation) -> tuple[tuple[str, tuple[Any, ...], tuple[Value, ...], tuple[str, ...]], ...]:
     """Return an audit's result: (agent, history, record states, listed keys) for each agent."""
     return cast("tuple[tuple[str, tuple[Any, ...], tuple[Value, ...], tuple[str, ...]], ...]", operation.result)
 
@@ -114,11 +114,11 @@ def states(operation: Operation) -> list[Seen]:
         case "scan":
             rows = cast("tuple[Value, ...]", operation.result)
         case "audit":
-            rows = tuple(row for _, _, found, _ in audited(operation) for row in found)
+            rows = tuple(row for _, _, found, _ in get_audit_result(operation) for row in found)
     return [Seen(*cast("tuple[str, int, int | None, int]", row)) for row in rows]
 
 
-def all_seen(operation: Operation) -> Iterator[Seen]:
+def iterate_seen_versions(operation: Operation) -> Iterator[Seen]:
     """Yield every record version in an operation's result, from both states and histories."""
     yield from (state for state in states(operation) if state.version)
     for _, history in histories(operation):
@@ -126,14 +126,14 @@ def all_seen(operation: Operation) -> Iterator[Seen]:
             yield from entry.seen()
 
 
-def transaction_of(operation: Operation | Invoke) -> tuple[int, tuple[str, ...]]:
+def get_write_argument(operation: Operation | Invoke) -> tuple[int, tuple[str, ...]]:
     """Return the unique number and the changes of a write operation."""
     return cast("tuple[int, tuple[str, ...]]", operation.argument)
 
 
 def answered(operation: Operation) -> tuple[Value, ...] | None:
     """Return the number of an acknowledged write as a 1-tuple, or None for any other operation."""
-    return transaction_of(operation)[:1] if operation.function in WRITES and operation.ok else None
+    return get_write_argument(operation)[:1] if operation.function in WRITES and operation.ok else None
 
 
 def survived(operation: Operation) -> tuple[Value, ...] | None:
@@ -177,7 +177,7 @@ class _UndamagedDiskMonitor(_Monitor):
     """A monitor whose property no longer applies once a fault has damaged files."""
 
     def finish(self) -> Verdict:
-        return Verdict(self.name, Status.VALID, excused(self.damaged)) if self.damaged else super().finish()
+        return Verdict(self.name, Status.VALID, exemption_reason(self.damaged)) if self.damaged else super().finish()
 
 
 # -- the daemon ---------------------------------------------------------------------------------------
@@ -402,11 +402,11 @@ class _GoneWholeMonitor(_Monitor):
 
     def look(self, operation: Operation) -> Verdict | None:
         if operation.function == "abandon" or (operation.function in WRITES and operation.outcome is Outcome.FAIL):
-            number = transaction_of(operation)[0]
+            number = get_write_argument(operation)[0]
             self.gone[number] = operation
             if number in self.seen:
                 return self.uncommitted(number)
-        for record in all_seen(operation):
+        for record in iterate_seen_versions(operation):
             if record.number is not None and record.number not in self.seen:
                 self.seen[record.number] = operation
                 if record.number in self.gone:
@@ -448,7 +448,7 @@ class _AllOrNothingMonitor(_Monitor):
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Invoke) and event.function in WRITES:
-            number, changes = transaction_of(event)
+            number, changes = get_write_argument(event)
             self.changes[number] = changes
         return super().feed(event)
 
@@ -565,7 +565,7 @@ class _ReplayIsStateMonitor(_Monitor):
         self.known: dict[tuple[str, int], tuple[Seen, Operation]] = {}
 
     def look(self, operation: Operation) -> Verdict | None:
-        for seen in all_seen(operation):
+        for seen in iterate_seen_versions(operation):
             before, by = self.known.setdefault((seen.record, seen.version), (seen, operation))
             if before != seen:
                 shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe(before)}"
@@ -584,7 +584,7 @@ class _ReplayIsStateMonitor(_Monitor):
                 reason = f"{state.record} {now}, and its history {ended}"
                 return self.invalid("state", reason, operation)
         exist = [state.record for state in states(operation) if state.number is not None]
-        listed = [record for _, _, _, keys in audited(operation) for record in keys]
+        listed = [record for _, _, _, keys in get_audit_result(operation) for record in keys]
         if exist != listed:
             reason = f"{', '.join(exist) or 'nothing'} exists, and {', '.join(listed) or 'nothing'} is listed"
             return self.invalid("state", reason, operation)
@@ -664,14 +664,14 @@ class RecordsLinearizable:
 
     def start(self) -> Monitor:
         """Return a fresh monitor, which checks the history each time that it has doubled."""
-        return Collecting(self, growth=2)
+        return BatchMonitor(self, growth=2)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each record's operations for linearizability, and return the verdict."""
         parts: dict[str, list[Operation]] = {record: [] for record in RECORDS}
         for operation in operations:
             if operation.function in WRITES:
-                number, changes = transaction_of(operation)
+                number, changes = get_write_argument(operation)
                 for name in changes:
                     value = None if name.startswith("-") else number
                     parts[name.removeprefix("-")].append(replace(operation, function="write", argument=value, result=None))
@@ -714,7 +714,7 @@ class Serializable:
 
     def start(self) -> Monitor:
         """Return a fresh monitor, which checks the history at the end of the run."""
-        return Collecting(self)
+        return BatchMonitor(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Convert the operations to list-append transactions, and return the verdict on those."""
@@ -726,7 +726,7 @@ class Serializable:
         transactions = []
         for operation, own in replayed:
             if operation.function in WRITES:
-                number, changes = transaction_of(operation)
+                number, changes = get_write_argument(operation)
                 parts: tuple[Value, ...] = tuple(
                     ("append", name.removeprefix("-"), -number if name.startswith("-") else number) for name in changes
                 )

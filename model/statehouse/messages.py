@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, TypeVar
 from .descriptors import DecodeError, find_class
 from .values import DEPTH as DEPTH  # noqa: PLC0414  # released here
 from .values import MOST as MOST  # noqa: PLC0414
-from .values import ORDERED_POOL, Json, MalformedError, as_read, check_text, read_object, write_object
+from .values import ORDERED_POOL, Json, MalformedError, check_text, read_object, round_trip_value, write_object
 
 __all__ = [
     "COMMIT_TS",
@@ -39,11 +39,11 @@ __all__ = [
     "StateResponse",
     "VersionResponse",
     "WriteRequest",
-    "as_read",
     "decode",
     "decode_event_part",
     "encode",
     "encode_event_parts",
+    "round_trip_value",
 ]
 
 SERVICE = "statehouse.v1.StatehouseService"

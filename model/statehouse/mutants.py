@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from ..wal import SegmentedLog
 from ..wal.end_mark import End, EndMark
-from ..wal.ordinary import replace_ordinary
-from ..wal.planted import EndsEarly, IgnoresMark, Patient
+from ..wal.ordinary import replace_file_atomically
+from ..wal.planted import EndsEarly, IgnoresFsyncErrors, IgnoresMark
 from ..wal.reading import Segment
 from ..wal.segment import FRAME_SIZE, Survey, encode_frames
 from .events import encode_archive, pack
@@ -145,7 +145,7 @@ class LogCutBeforeArchive(StatehouseScenario):
                 covered = self._covered(commit_ts)
                 if covered:
                     self.cut(commit_ts)
-                    replace_ordinary(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
+                    replace_file_atomically(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
 
 
 class LeftoverTrusted(StatehouseScenario):
@@ -214,7 +214,7 @@ class FsyncRetried(StatehouseScenario):
         class log_type(SimulatedLog):  # noqa: N801
             """A log that ignores fsync errors."""
 
-            wal_type = Patient
+            wal_type = IgnoresFsyncErrors
 
 
 class PartialRecordKept(StatehouseScenario):

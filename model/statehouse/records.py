@@ -30,10 +30,10 @@ __all__ = [
     "Records",
     "State",
     "Transaction",
+    "build_replay_event",
+    "decode_cell",
     "decode_value",
     "encode_value",
-    "event_of",
-    "state_of",
 ]
 
 DEFAULT_NAMESPACE = "default"
@@ -151,13 +151,13 @@ def _check(value: Any) -> None:
     raise RecursionError
 
 
-def state_of(cell: Cell) -> State:
+def decode_cell(cell: Cell) -> State:
     """Decode a cell into a `State`."""
     value = None if cell.value is None else decode_value(cell.value)
     return State(value, cell.version, cell.commit_ts, cell.value is not None)
 
 
-def event_of(transaction: Transaction, agent: Agent) -> Event:
+def build_replay_event(transaction: Transaction, agent: Agent) -> Event:
     """Convert a transaction into a replay event with only the changes to `agent`'s records."""
     operations = []
     size = 0

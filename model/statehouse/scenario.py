@@ -254,7 +254,7 @@ class StatehouseScenario(Scenario):
     async def commit(self, client: Client, number: int, changes: Sequence[str], *, staged: bool) -> int:
         """Commit a transaction.  While its outcome is unknown, retry the commit, up to `ATTEMPTS` calls in all."""
         deadline = int(str(client.settings.get("deadline_ms", 30_000)))
-        transaction = connected(client).begin_transaction(staged=staged, timeout_ms=deadline)
+        transaction = get_statehouse_client(client).begin_transaction(staged=staged, timeout_ms=deadline)
         try:
             await change(transaction, number, changes)
             for attempt in range(1, ATTEMPTS + 1):
@@ -271,8 +271,8 @@ class StatehouseScenario(Scenario):
     @operation(number=unique, changes=CHANGES)
     async def abandon(self, client: Client, number: int, changes: tuple[str, ...]) -> None:
         """Stage a transaction, and never commit it."""
-        with refusals():
-            await change(connected(client).begin_transaction(timeout_ms=500), number, changes)
+        with translate_client_errors():
+            await change(get_statehouse_client(client).begin_transaction(timeout_ms=500), number, changes)
 
     # -- reading ----------------------------------------------------------------------------------
 
@@ -280,26 +280,26 @@ class StatehouseScenario(Scenario):
     async def read(self, client: Client, record: str) -> Value:
         """Read a record, and return (record, version, number, `commit_ts`)."""
         agent, key = record.split(":")
-        with refusals():
-            return row(agent, key, await connected(client).get_state(agent, key))
+        with translate_client_errors():
+            return row(agent, key, await get_statehouse_client(client).get_state(agent, key))
 
     @operation(agent=("a", "b"))
     async def scan(self, client: Client, agent: str) -> tuple[Value, ...]:
         """Return all existing records of an agent, each in the form that `read` returns."""
-        with refusals():
-            return tuple(row(agent, state.key, state) for state in await connected(client).scan_prefix(agent, ""))
+        with translate_client_errors():
+            return tuple(row(agent, state.key, state) for state in await get_statehouse_client(client).scan_prefix(agent, ""))
 
     @operation(agent=("a", "b"))
     async def replay(self, client: Client, agent: str) -> tuple[Value, ...]:
         """Return an agent's history, with (`commit_ts`, ((record, version, number), ...)) for each transaction."""
-        with refusals():
-            return tuple([entry(agent, event) async for event in connected(client).replay(agent)])
+        with translate_client_errors():
+            return tuple([entry(agent, event) async for event in get_statehouse_client(client).replay(agent)])
 
     @operation(weight=0.5)
     async def reconnect(self, client: Client) -> None:
         """Disconnect, wait, and connect again."""
-        statehouse = connected(client)
-        with refusals():
+        statehouse = get_statehouse_client(client)
+        with translate_client_errors():
             await statehouse.disconnect()
             await trio.sleep(0.05)
             await statehouse.health()
@@ -307,9 +307,9 @@ class StatehouseScenario(Scenario):
     @operation(final=True, timeout=5.0)
     async def audit(self, client: Client) -> tuple[Value, ...]:
         """Return (agent, history, record states, listed keys) for each agent.  The states include deleted records."""
-        statehouse = connected(client)
+        statehouse = get_statehouse_client(client)
         found = []
-        with refusals():
+        with translate_client_errors():
             for agent in ("a", "b"):
                 history = tuple([entry(agent, event) async for event in statehouse.replay(agent)])
                 keys = [name.split(":")[1] for name in RECORDS if name.startswith(f"{agent}:")]
@@ -373,7 +373,7 @@ class FsyncOff(StatehouseScenario):
     properties = (StartsAgain(), IdleLosesNothing(synced=False), AllOrNothing(), NoGaps(), ReadsGoOn())
 
 
-def connected(client: Client) -> Statehouse:
+def get_statehouse_client(client: Client) -> Statehouse:
     """Return this host's Statehouse client, creating it on first use."""
     found = client.memory.get("statehouse")
     if not isinstance(found, Statehouse):
@@ -382,7 +382,7 @@ def connected(client: Client) -> Statehouse:
 
 
 @contextmanager
-def refusals() -> Iterator[None]:
+def translate_client_errors() -> Iterator[None]:
     """Convert client errors to outcomes: `Unknown` for a connection error, and `Failed` for a rejected call."""
     try:
         yield
@@ -402,16 +402,16 @@ async def change(transaction: Transaction, number: int, changes: Sequence[str]) 
             await transaction.write(agent, key, {"number": number, "padding": PADDING})
 
 
-def number_in(value: Mapping[str, Any] | None) -> int | None:
+def get_writer_number(value: Mapping[str, Any] | None) -> int | None:
     """Return the number of the transaction that wrote `value`, or None if there is no value."""
     return None if value is None else int(value["number"])
 
 
 def row(agent: str, key: str, state: StateResult) -> Value:
     """Convert a record's state to the tuple that the properties read."""
-    return f"{agent}:{key}", state.version, number_in(state.value), state.commit_ts
+    return f"{agent}:{key}", state.version, get_writer_number(state.value), state.commit_ts
 
 
 def entry(agent: str, event: ReplayEvent) -> Value:
     """Convert a replay event to the tuple that the properties read."""
-    return event.commit_ts, tuple((f"{agent}:{one.key}", one.version, number_in(one.value)) for one in event.operations)
+    return event.commit_ts, tuple((f"{agent}:{one.key}", one.version, get_writer_number(one.value)) for one in event.operations)

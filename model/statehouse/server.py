@@ -19,13 +19,13 @@ from . import messages as m
 from .apply import PATH, check_readable, decode_apply
 from .engine import (
     AlreadyCommitted,
+    CommitCallback,
     Engine,
     Expired,
     Finished,
     RecordKey,
     State,
     StorageError,
-    Told,
     TooLarge,
     TransactionError,
     Unknown,
@@ -37,7 +37,7 @@ from .grpc_reflection import build_reflection_methods
 from .grpc_server import CHUNK, Lasting, Method, Prompt, Reply, Server, Streaming
 from .grpc_status import RESPONSE_LIMIT, RpcError, Status
 from .messages import COMMIT_TS, ERROR, SERVICE
-from .records import DEFAULT_NAMESPACE, InvalidValueError, state_of
+from .records import DEFAULT_NAMESPACE, InvalidValueError, decode_cell
 from .storage import DamageError
 
 __all__ = ["Service", "listen", "serve"]
@@ -133,7 +133,7 @@ class Service:
         writes = {RecordKey(namespace or DEFAULT_NAMESPACE, agent, key): value for namespace, agent, key, value in changes}
         self._start_commit(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
 
-    def _start_commit(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
+    def _start_commit(self, txn_id: str, commit: Callable[[CommitCallback], object], reply: Reply) -> None:
         """Start a commit.  If the same transaction is already being committed, wait for that attempt's result first."""
         others = self._commits.get(txn_id)
         if others is not None:
@@ -151,7 +151,7 @@ class Service:
             self._resume_duplicates(txn_id)
             raise
 
-    def _retry_commit(self, txn_id: str, commit: Callable[[Told], object], reply: Reply) -> None:
+    def _retry_commit(self, txn_id: str, commit: Callable[[CommitCallback], object], reply: Reply) -> None:
         try:
             self._start_commit(txn_id, commit, reply)
         except Exception as error:  # noqa: BLE001  # the client receives the error
@@ -170,7 +170,7 @@ class Service:
         cells = self.engine.cells(request.namespace, request.agent_id, request.prefix)
 
         def answer() -> bytes:
-            found = ((key, state_of(cell)) for key, cell in cells)
+            found = ((key, decode_cell(cell)) for key, cell in cells)
             return m.encode(m.ScanResponse([m.Entry(key, state.value, state.version, state.commit_ts) for key, state in found]))
 
         return answer if sum(len(cell.value or b"") for _, cell in cells) > LARGE else answer()

@@ -8,7 +8,7 @@ import trio
 
 from . import messages as m
 from .grpc_address import split_address
-from .grpc_channel import ANSWER_LIMIT, LostError, request_block
+from .grpc_channel import ANSWER_LIMIT, LostError, encode_request_headers
 from .grpc_http2 import Data, Fields, Http2
 from .grpc_status import frame, read_message, read_status
 
@@ -47,7 +47,7 @@ async def replay_twice(address: str, agent: str) -> SharedReplays:
 
 async def _read_replays(connection: trio.SocketStream, address: str, agent: str) -> SharedReplays:
     http = Http2(client=True, window=WINDOW)
-    request = request_block(f"/{m.SERVICE}/Replay", address), frame(m.encode(m.ReplayRequest("", agent)))
+    request = encode_request_headers(f"/{m.SERVICE}/Replay", address), frame(m.encode(m.ReplayRequest("", agent)))
     bodies = {http.request(*request): bytearray() for _ in range(2)}
     largest = answered = probe = 0
     while bodies and answered < PROBES:
@@ -55,7 +55,7 @@ async def _read_replays(connection: trio.SocketStream, address: str, agent: str)
         if data is None:
             if probe:
                 raise LostError("nothing came")
-            probe = http.request(request_block(f"/{m.SERVICE}/Health", address), frame(b""))
+            probe = http.request(encode_request_headers(f"/{m.SERVICE}/Health", address), frame(b""))
         for event in http.receive(data or b""):
             if type(event) is Data and event.stream in bodies:
                 answered, body = 0, bodies[event.stream]

@@ -22,7 +22,7 @@ from zlib import crc32
 
 import msgspec
 
-from ..wal.ordinary import make_directory, read_file, replace_ordinary
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from .records import Cell, RecordKey, Records
 
 __all__ = ["Snapshots", "decode_snapshot", "encode_snapshot"]
@@ -141,7 +141,7 @@ class Snapshots:
         Raises:
             OSError: The file cannot be written.
         """
-        replace_ordinary(self.path(commit_ts), data)
+        replace_file_atomically(self.path(commit_ts), data)
 
     def clean(self) -> None:
         """Remove all but the latest two snapshots."""

@@ -19,7 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ..wal import EndMark, SegmentedLog, WalCorruptionError
-from ..wal.ordinary import make_directory, read_file, replace_ordinary, sync_directory
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
 from .events import Archive, decode_transactions, encode_archive, pack
 from .old_log import ADVICE, OldLog
 from .records import Agent, Operation, RecordKey, Transaction
@@ -288,7 +288,7 @@ class EventLog:
         self.merge()
         covered = self._covered(commit_ts)
         if covered:
-            replace_ordinary(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
+            replace_file_atomically(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
             self._archived = commit_ts
 
     def compact(self, commit_ts: int) -> None:
@@ -319,7 +319,7 @@ class EventLog:
             with suppress(DamageError):  # leave a damaged archive alone, because reading it reports the damage
                 transactions = list(self._read_archives(small))
                 merged = (small[0][0], small[-1][1])
-                replace_ordinary(self._path(merged), encode_archive(transactions))
+                replace_file_atomically(self._path(merged), encode_archive(transactions))
                 self._view = ((*archives[:place], merged), tail)
         for span in self._found():
             if span not in self._view[0]:

@@ -15,7 +15,7 @@ from typing import Any, TypeAlias
 
 from .descriptors import STATEHOUSE, STRUCT, build_pool, find_class
 
-__all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "as_read", "check_text", "read_object", "write_object"]
+__all__ = ["DEPTH", "MOST", "ORDERED_POOL", "Json", "MalformedError", "check_text", "read_object", "round_trip_value", "write_object"]
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
@@ -58,7 +58,7 @@ ORDERED_POOL = _build_ordered_pool()
 _Struct = find_class(ORDERED_POOL, "killpoint.ordered.Struct")
 
 
-def as_read(value: Mapping[str, Json]) -> dict[str, Any]:
+def round_trip_value(value: Mapping[str, Json]) -> dict[str, Any]:
     """Return a JSON object as a client reads it from a message.
 
     Raises:

@@ -12,13 +12,13 @@ from .reading import Segment, find_segments, judge
 from .report import Damage, Report
 from .segment import FIRST_FRAME, Ending, Survey, survey
 
-__all__ = ["Findings", "examine", "read_log"]
+__all__ = ["LogFindings", "check_segments", "read_log"]
 
 ATTEMPTS = 5
 """Maximum number of times that `read_log` reads a log whose damage differs from one read to the next."""
 
 
-class Findings(NamedTuple):
+class LogFindings(NamedTuple):
     """The result of checking a log: its report, the last segment's bytes and readable part, and whether appends can continue in that
     segment.
     """
@@ -33,13 +33,13 @@ def _survey(data: bytes, segment: Segment, until: int | None) -> Survey:
     return survey(data, segment.first, segment.seed, until)
 
 
-def examine(
+def check_segments(
     directory: Path,
     segments: Sequence[Segment],
     end: End | None,
     read: Callable[[Segment], bytes],
     survey_segment: Callable[[bytes, Segment, int | None], Survey] = _survey,
-) -> Findings:
+) -> LogFindings:
     """Read each segment once, set its `size` and `stretches`, and report all damage.  `end` is the content of the log's mark, if any.
 
     Raises:
@@ -71,7 +71,7 @@ def examine(
     first, size = segments[0].first if segments else 1, sum(segment.size for segment in segments)
     closed = last.ending is Ending.CLOSED
     report = Report(len(segments), records, size, first, closed, torn, tuple(damaged), following, marked=end is not None)
-    return Findings(report, data, last, bool(segments) and not (found or last.ghosts or missing))
+    return LogFindings(report, data, last, bool(segments) and not (found or last.ghosts or missing))
 
 
 def _survey_to_mark(segment: Segment, data: bytes, last: Survey, without_mark: list[Damage]) -> tuple[Survey, list[Damage]]:
@@ -114,5 +114,5 @@ def _read_once(directory: Path, mark: EndMark, first: int) -> tuple[Report, Iter
     end = mark.read()  # before the segments, so that they are at least as new
     segments = [segment for segment in find_segments(directory) if segment.until is None or segment.until > first]
     contents = {segment.path: read_file(segment.path) for segment in segments}
-    report = examine(directory, segments, end, lambda segment: contents[segment.path]).report
+    report = check_segments(directory, segments, end, lambda segment: contents[segment.path]).report
     return report, (record for segment in segments for record in segment.records(contents.pop(segment.path), first))

@@ -22,9 +22,9 @@ from ...sim.host import Disk
 from . import framing
 from .reading import Segment, judge
 from .report import Damage, DamageError
-from .segment import FIRST_FRAME, FRAME_SIZE, MAGIC, Header, encode_frames, newest, seed_of, survey
+from .segment import FIRST_FRAME, FRAME_SIZE, MAGIC, Header, compute_epoch_seed, encode_frames, newest, survey
 
-__all__ = ["WalFile", "files_of", "replace_file"]
+__all__ = ["WalFile", "list_log_files", "replace_file"]
 
 ADVICE = "restore it from a copy, or remove this host's data and let it be replicated again under a new name"
 
@@ -55,7 +55,7 @@ def _folder(path: str) -> str:
     return path.rpartition("/")[0]
 
 
-async def files_of(disk: Disk, path: str) -> dict[int, str]:
+async def list_log_files(disk: Disk, path: str) -> dict[int, str]:
     """Return the existing files of a log in order, keyed by epoch.  The first file has key 0."""
     folder, slash, name = path.rpartition("/")
     later = re.compile(re.escape(name.removesuffix(".wal")) + r"-(\d{10,})\.wal")
@@ -93,7 +93,7 @@ class WalFile:
             DamageError: A durable record is unreadable, or a newer version wrote the log.
         """
         self._files = [self._path]
-        files = await files_of(self._disk, self._path)
+        files = await list_log_files(self._disk, self._path)
         data = await self._disk.read(self._path) if files.pop(0, None) else b""
         header = Header.decode(data)
         if header is None and files:
@@ -207,7 +207,7 @@ class WalFile:
         """
         kept = tuple(records)
         epoch, first = self._epoch + 1, self._next
-        frames = encode_frames(kept, first, first, FIRST_FRAME, seed_of(epoch))[:-FRAME_SIZE]
+        frames = encode_frames(kept, first, first, FIRST_FRAME, compute_epoch_seed(epoch))[:-FRAME_SIZE]
         partial = await _draft(self._disk, self._path, Header(epoch, first, 0).encode() + frames)
         self._end = -1  # until the rename is durable, a crash may leave either file
         await self._disk.rename(partial, self._path)
@@ -226,4 +226,4 @@ class WalFile:
 
     def _encode_frames(self, records: Sequence[bytes]) -> bytes:
         """Encode `records` as the next frames of the log."""
-        return encode_frames(records, self._next, self._durable, self._end, seed_of(self._epoch))[:-FRAME_SIZE]
+        return encode_frames(records, self._next, self._durable, self._end, compute_epoch_seed(self._epoch))[:-FRAME_SIZE]

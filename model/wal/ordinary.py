@@ -23,7 +23,7 @@ __all__ = [
     "Directory",
     "make_directory",
     "read_file",
-    "replace_ordinary",
+    "replace_file_atomically",
     "sync_data",
     "sync_directory",
     "try_lock",
@@ -98,7 +98,7 @@ def read_file(path: Path) -> bytes:
     return b"".join(parts)
 
 
-def replace_ordinary(path: Path, data: bytes) -> None:
+def replace_file_atomically(path: Path, data: bytes) -> None:
     """Replace the content of a file atomically and durably.
 
     Cost: a write, two fsyncs and a rename.  A crash may leave `path` + ".partial" behind, which the next call overwrites.

@@ -9,10 +9,10 @@ from .reading import Segment
 from .segment import FIRST_FRAME, Ending, Survey
 from .segmented import SegmentedLog
 
-__all__ = ["EndsEarly", "IgnoresMark", "Patient", "Unsettled"]
+__all__ = ["EndsEarly", "IgnoresFsyncErrors", "IgnoresMark", "SkipsSpareSync"]
 
 
-class Patient(SegmentedLog):
+class IgnoresFsyncErrors(SegmentedLog):
     """A buggy log that ignores a failed fsync and relies on the next one."""
 
     def sync(self) -> None:
@@ -43,7 +43,7 @@ class IgnoresMark(SegmentedLog):
         return End()
 
 
-class Unsettled(SegmentedLog):
+class SkipsSpareSync(SegmentedLog):
     """A buggy log that does not sync the directory after it renames segments to spares."""
 
     def settle_spares(self) -> None:

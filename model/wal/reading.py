@@ -15,9 +15,9 @@ import msgspec
 from . import framing
 from .ordinary import Directory, read_file
 from .report import Damage, DamageError
-from .segment import FIRST_FRAME, VERSION, Ending, Header, Stretch, Survey, read_stretch, seed_of, survey
+from .segment import FIRST_FRAME, VERSION, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch, survey
 
-__all__ = ["Segment", "find_segments", "judge", "read_records", "scan", "segments_among"]
+__all__ = ["Segment", "find_segments", "judge", "parse_segment_names", "read_records", "scan"]
 
 _SEGMENT = re.compile(r"(\d{10,20})-(\d{20})\.kwl")
 
@@ -44,7 +44,7 @@ class Segment(msgspec.Struct):
     @property
     def seed(self) -> int:
         """The initial value of the segment's checksums."""
-        return seed_of(self.epoch)
+        return compute_epoch_seed(self.epoch)
 
     def records(self, data: bytes, start: int) -> Generator[tuple[int, bytes], None, None]:
         """Yield (number, record) for each readable record in `data`, from number `start` on.
@@ -64,10 +64,10 @@ def find_segments(directory: Path) -> list[Segment]:
     Raises:
         OSError: The directory cannot be read.
     """
-    return segments_among(directory, Directory(directory).names())
+    return parse_segment_names(directory, Directory(directory).names())
 
 
-def segments_among(directory: Path, names: Iterable[str]) -> list[Segment]:
+def parse_segment_names(directory: Path, names: Iterable[str]) -> list[Segment]:
     """Return the segments among these file names, in order, without reading any file."""
     found = sorted((int(match[1]), int(match[2]), match[0]) for match in map(_SEGMENT.fullmatch, names) if match)
     segments = [Segment(directory / name, epoch, first) for epoch, first, name in found]

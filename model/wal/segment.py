@@ -49,11 +49,11 @@ __all__ = [
     "Stretch",
     "Survey",
     "closing_mark",
+    "compute_epoch_seed",
     "encode_frames",
     "frames_size",
     "newest",
     "read_stretch",
-    "seed_of",
     "survey",
 ]
 
@@ -139,7 +139,7 @@ class Survey(NamedTuple):
     ghosts: tuple[Stretch, ...]
 
 
-def seed_of(epoch: int) -> int:
+def compute_epoch_seed(epoch: int) -> int:
     """Return the initial checksum value for an epoch.  Epochs that are less than 2**32 apart get different values."""
     return crc32(epoch.to_bytes(8, "little"))
 

@@ -31,9 +31,9 @@ from types import TracebackType
 from typing import Self
 
 from .end_mark import End, EndMark
-from .examining import Findings, examine
+from .examining import LogFindings, check_segments
 from .ordinary import Directory
-from .reading import Segment, segments_among
+from .reading import Segment, parse_segment_names
 from .report import DamageError, Report
 from .segment import FIRST_FRAME, FRAME_SIZE, Ending, Header, Stretch, Survey, closing_mark, encode_frames, frames_size, survey
 
@@ -113,7 +113,7 @@ class SegmentedLog:
 
     def _recover(self, strict: bool, progress: Progress | None, accept: Callable[[Self], None] | None) -> None:
         names = self._files.names()
-        self._segments = segments_among(self.directory, names)
+        self._segments = parse_segment_names(self.directory, names)
         end = self.read_mark()
         self._marked_epoch = 0 if end is None else end.epoch
         findings = self._check_segments(end, progress)
@@ -137,7 +137,7 @@ class SegmentedLog:
         """Return the end that the log must reach, or None if it has no mark."""
         return None if self._mark is None else self._mark.read()
 
-    def _check_segments(self, end: End | None, progress: Progress | None) -> Findings:
+    def _check_segments(self, end: End | None, progress: Progress | None) -> LogFindings:
         """Read and check all segments."""
         total = sum(self._files.size(segment.path.name) for segment in self._segments)
         done = 0
@@ -150,7 +150,7 @@ class SegmentedLog:
                 progress(done, max(total, done))
             return data
 
-        return examine(self.directory, self._segments, end, read, self.survey)
+        return check_segments(self.directory, self._segments, end, read, self.survey)
 
     def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
         """Return the readable parts of a segment."""

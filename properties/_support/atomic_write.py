@@ -11,13 +11,13 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-__all__ = ["write_whole"]
+__all__ = ["write_atomically"]
 
 # A path in these folders may refer to a file that the caller has open and is still writing.
 DEVICES = (Path("/dev"), Path("/dev/fd"))
 
 
-def write_whole(path: str | Path, parts: Iterable[bytes]) -> None:
+def write_atomically(path: str | Path, parts: Iterable[bytes]) -> None:
     """Write `parts` to `path` atomically, creating missing parent folders.
 
     Raises:

@@ -14,10 +14,10 @@ from ..history import Complete, Event, Invoke, Operation, operation_of
 from ..specification import ArgumentError, SpecificationError, UnknownFunctionError
 from ..verdict import Status, Verdict
 
-__all__ = ["UNFIT", "Collecting", "Judging", "advised"]
+__all__ = ["MODEL_MISMATCH_ERRORS", "BatchMonitor", "BatchProperty", "add_scenario_advice"]
 
 
-class Judging(Protocol):
+class BatchProperty(Protocol):
     """A property that checks a list of operations."""
 
     @property
@@ -30,7 +30,7 @@ class Judging(Protocol):
         ...
 
 
-class Collecting:
+class BatchMonitor:
     """A monitor that collects operations and checks them in batches.
 
     Args:
@@ -45,7 +45,7 @@ class Collecting:
 
     def __init__(
         self,
-        prop: Judging,
+        prop: BatchProperty,
         growth: float | None = None,
         first: int = 16,
         for_good: Callable[[Verdict], bool] = lambda _verdict: True,
@@ -90,15 +90,15 @@ class Collecting:
         pairs = ((invoke, self._completed.get(number)) for number, invoke in self._invoked.items())
         try:
             return self._property.judge(operation_of(*pair) for pair in pairs)
-        except UNFIT as error:
-            raise advised(self._property, error) from None
+        except MODEL_MISMATCH_ERRORS as error:
+            raise add_scenario_advice(self._property, error) from None
 
 
-UNFIT = (UnknownFunctionError, ArgumentError)
+MODEL_MISMATCH_ERRORS = (UnknownFunctionError, ArgumentError)
 """The errors that a specification raises for an unknown function or a wrongly shaped argument."""
 
 
-def advised(prop: Judging, error: SpecificationError) -> SpecificationError:
+def add_scenario_advice(prop: BatchProperty, error: SpecificationError) -> SpecificationError:
     """Return a new error whose message adds advice on how to fix the scenario."""
     if isinstance(error, UnknownFunctionError):
         known = ", ".join(f'"{function}"' for function in error.functions)

@@ -10,11 +10,11 @@ import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-__all__ = ["settled", "uncollected"]
+__all__ = ["gc_disabled", "gc_frozen"]
 
 
 @contextmanager
-def uncollected() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable garbage collection inside the block.  Use it only for code that discards no reference cycles."""
     collecting = gc.isenabled()
     gc.disable()
@@ -26,7 +26,7 @@ def uncollected() -> Iterator[None]:
 
 
 @contextmanager
-def settled() -> Iterator[None]:
+def gc_frozen() -> Iterator[None]:
     """Freeze existing objects inside the block, so that the garbage collector scans only new ones."""
     freezing = gc.get_freeze_count() == 0  # if other code has frozen objects, leave the unfreezing to it
     if freezing:

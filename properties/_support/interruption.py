@@ -1,7 +1,7 @@
 """Progress reporting and interruption for long checks.
 
 This module reads no clock, because properties are checked in the middle of a deterministic run.  Code that wants to show progress or
-enforce a time limit sets `watching.listener` and reads the clock itself.  It ends a check by raising `Interrupted` (see
+enforce a time limit sets `check_watcher.listener` and reads the clock itself.  It ends a check by raising `Interrupted` (see
 `explore/campaign/check_timeout.py`).
 """
 
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Protocol, Self
 
-__all__ = ["Interrupted", "Judgement", "Listener", "watching"]
+__all__ = ["CheckListener", "CheckScope", "Interrupted", "check_watcher"]
 
 
 class Interrupted(BaseException):
@@ -24,7 +24,7 @@ class Interrupted(BaseException):
     heard = False
 
 
-class Listener(Protocol):
+class CheckListener(Protocol):
     """A receiver of progress notifications from checks, which may be nested."""
 
     def begun(self, told: Callable[[], str]) -> None:
@@ -43,24 +43,24 @@ class Listener(Protocol):
 
 class _Watching:
     def __init__(self) -> None:
-        self.listener: Listener | None = None
+        self.listener: CheckListener | None = None
         self.stop: Callable[[], bool] = lambda: False
         """Returns True once a stop was requested.  The current check should then end undecided."""
         self.stopped = False
         """Whether a stop request left a check undecided."""
 
 
-watching = _Watching()
+check_watcher = _Watching()
 
 
-class Judgement:
+class CheckScope:
     """A context manager that reports the start and end of a check to the listener."""
 
     __slots__ = ("_describe", "_listener")
 
     def __init__(self, told: Callable[[], str]) -> None:
         self._describe = told
-        self._listener = watching.listener
+        self._listener = check_watcher.listener
 
     def __enter__(self) -> Self:
         if self._listener is not None:

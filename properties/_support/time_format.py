@@ -11,7 +11,7 @@ from typing import TypeAlias
 
 from ..history import Operation
 
-__all__ = ["Places", "moment", "moments", "spans", "tells", "timed"]
+__all__ = ["Places", "format_intervals", "format_time_pairs", "format_timestamp", "has_timestamps", "mentions_time"]
 
 Places: TypeAlias = Callable[[Sequence[Operation]], Sequence[str]]
 """A function that returns each operation's location in its file, such as `line 12`."""
@@ -23,32 +23,32 @@ FINE = (3, 6, 9)
 """The allowed numbers of decimal places."""
 
 
-def timed(operations: Iterable[Operation]) -> bool:
+def has_timestamps(operations: Iterable[Operation]) -> bool:
     """Return True if the operations have real timestamps, rather than counters or none."""
     return any(max(one.invoked_at, one.completed_at or 0.0) > (one.completed or one.invoked) * DENSEST for one in operations)
 
 
-def moments(*pairs: tuple[float, float]) -> list[tuple[str, str]]:
+def format_time_pairs(*pairs: tuple[float, float]) -> list[tuple[str, str]]:
     """Format pairs of times with enough decimals to distinguish all of them."""
     different = {round(time, FINE[-1]) for pair in pairs for time in pair}
     digits = next((digits for digits in FINE if len({f"{time:.{digits}f}" for time in different}) == len(different)), FINE[-1])
     return [(f"{one:.{digits}f} s", f"{other:.{digits}f} s") for one, other in pairs]
 
 
-def tells(text: str, time: float) -> bool:
+def mentions_time(text: str, time: float) -> bool:
     """Return True if `text` contains `time` in any of the allowed precisions."""
     return any(f"{time:.{digits}f} s" in text for digits in FINE)
 
 
-def moment(time: float) -> str:
+def format_timestamp(time: float) -> str:
     """Format one time, as in `0.250 s`."""
-    return moments((0.0, time))[0][1]
+    return format_time_pairs((0.0, time))[0][1]
 
 
-def spans(operations: Sequence[Operation]) -> list[str]:
+def format_intervals(operations: Sequence[Operation]) -> list[str]:
     """Format each operation's interval as `0.100 s .. 0.141 s`, or as `#3 .. #4` if there are no timestamps."""
-    if not timed(operations):
+    if not has_timestamps(operations):
         return [f"#{one.invoked} .. {'?' if one.completed is None else f'#{one.completed}'}" for one in operations]
     ends = [one.invoked_at if one.completed is None or one.completed_at is None else one.completed_at for one in operations]
-    formatted = moments(*zip((one.invoked_at for one in operations), ends, strict=True))
+    formatted = format_time_pairs(*zip((one.invoked_at for one in operations), ends, strict=True))
     return [f"{begin} .. {'?' if one.completed is None else end}" for one, (begin, end) in zip(operations, formatted, strict=True)]

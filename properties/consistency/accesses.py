@@ -12,16 +12,16 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import NamedTuple
 
-from .._support.time_format import spans
+from .._support.time_format import format_intervals
 from ..history import Operation, Outcome, Value, render
-from ..linearizability.explanation import aligned
+from ..linearizability.explanation import align_columns
 from ..models.independent import Independent
 from ..models.kv import KeyValue
 from ..models.registers import CasRegister, Register
-from ..models.user_model import guarded
+from ..models.user_model import guard_specification
 from ..specification import Specification, SpecificationError, UnknownFunctionError, overridden
 
-__all__ = ["Access", "Registers", "registers", "told"]
+__all__ = ["Access", "RegisterAccesses", "extract_accesses", "format_noted_operations"]
 
 
 class Access(NamedTuple):
@@ -44,7 +44,7 @@ class Access(NamedTuple):
         return None if not self.writes and self.operation.result is None else self.value
 
 
-class Registers(NamedTuple):
+class RegisterAccesses(NamedTuple):
     """The accesses of a history in invocation order, and the initial value of every key."""
 
     accesses: tuple[Access, ...]
@@ -72,7 +72,7 @@ class Registers(NamedTuple):
         return ""
 
 
-def registers(specification: Specification, operations: Iterable[Operation], model: str) -> Registers:
+def extract_accesses(specification: Specification, operations: Iterable[Operation], model: str) -> RegisterAccesses:
     """Extract the reads and writes from `operations`.  `model` names the consistency model in error messages.
 
     Raises:
@@ -83,7 +83,7 @@ def registers(specification: Specification, operations: Iterable[Operation], mod
     if kind is None or overridden(type(each), kind) - {"initial", "partition"}:
         raise SpecificationError(f"{model} needs a register model (register, cas-register or kv), not {specification.name}")
     read, write = ("get", "put") if kind is KeyValue else ("read", "write")
-    initial = guarded(each).initial
+    initial = guard_specification(each).initial
     found = []
     for operation in operations:
         function = operation.function
@@ -105,10 +105,10 @@ def registers(specification: Specification, operations: Iterable[Operation], mod
         key = part[0] if isinstance(specification, Independent) and isinstance(part, tuple) else part
         found.append(Access(operation, key, value, function == write, part))
     found.sort(key=lambda access: access.called)
-    return Registers(tuple(found), initial)
+    return RegisterAccesses(tuple(found), initial)
 
 
-def told(*rows: tuple[Operation, str]) -> tuple[str, ...]:
+def format_noted_operations(*rows: tuple[Operation, str]) -> tuple[str, ...]:
     """Format (operation, note) pairs as aligned lines, such as `c1 read() -> 3   0.100 s .. 0.141 s   note`."""
-    times = spans([operation for operation, _note in rows])
-    return (*aligned([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)]),)
+    times = format_intervals([operation for operation, _note in rows])
+    return (*align_columns([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)]),)

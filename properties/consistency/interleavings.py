@@ -25,7 +25,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TypeAlias
 
 from ..history import Operation, Value
-from ..linearizability.transitions import Steps
+from ..linearizability.transitions import TransitionTable
 from ..specification import Refusal, Specification, State, call_of
 
 __all__ = ["Awaiting", "Interleavings", "Required"]
@@ -75,7 +75,7 @@ class Interleavings:
             rows.setdefault(one.process, []).append(one)
             parts.setdefault(specification.partition(one), []).append(one)
         self.rows = [*rows.values()]
-        self._tables = [Steps(specification, members) for members in parts.values()]
+        self._tables = [TransitionTable(specification, members) for members in parts.values()]
         where: dict[int, tuple[int, int]] = {}
         for place, (members, table) in enumerate(zip(parts.values(), self._tables, strict=True)):
             where.update((one.id, (place, call)) for one, call in zip(members, table.classes, strict=True))

@@ -8,13 +8,13 @@ from itertools import accumulate
 from typing import Any, NamedTuple
 
 from ..history import Operation, Value
-from ..isolation.arbitration import BEGINNING
+from ..isolation.arbitration import INITIAL_WRITER
 from ..isolation.explain_transactions import READ
-from ..isolation.list_append import Lists, of_others
+from ..isolation.list_append import ListAppendHistory, strip_own_appends
 from ..isolation.transactions import Transactions
-from .accesses import Registers
+from .accesses import RegisterAccesses
 
-__all__ = ["List", "Node", "appended", "of_registers", "of_transactions"]
+__all__ = ["ListOrder", "SessionNode", "infer_list_orders", "register_nodes", "transaction_nodes"]
 
 
 class Nothing(Enum):
@@ -23,7 +23,7 @@ class Nothing(Enum):
     READ = auto()
 
 
-class Node(NamedTuple):
+class SessionNode(NamedTuple):
     """A read or a write.  For a read, `writer` is the node whose write it returned.
 
     `own` lists writes of the same transaction that are excluded when this read is checked.  The last of them is still a predecessor.
@@ -33,41 +33,47 @@ class Node(NamedTuple):
     key: Value
     value: Value
     writes: bool
-    writer: int = BEGINNING
+    writer: int = INITIAL_WRITER
     own: tuple[int, ...] = ()
 
 
-class List(NamedTuple):
+class ListOrder(NamedTuple):
     """The write nodes of one list: `known` in version order, followed by the `unread` appends."""
 
     known: list[int]
     unread: list[int]
 
-    def latest(self, nodes: Sequence[Node]) -> Iterator[tuple[int, int]]:
+    def latest(self, nodes: Sequence[SessionNode]) -> Iterator[tuple[int, int]]:
         """Pair each known write with the most recently invoked write at or before it in the list."""
         return zip(self.known, accumulate(self.known, lambda *two: max(two, key=lambda one: nodes[one].operation.invoked)), strict=True)
 
 
-def of_registers(found: Registers) -> list[Node]:
+def register_nodes(found: RegisterAccesses) -> list[SessionNode]:
     """Return a node for each access, omitting pending writes that were never read."""
     read = {(one.key, one.value) for one in found.accesses if not one.writes}
     kept = [one for one in found.accesses if not one.writes or one.operation.completed is not None or (one.key, one.value) in read]
     writers = {(one.key, one.value): number for number, one in enumerate(kept) if one.writes}
     return [
-        Node(one.operation, one.key, one.value, one.writes, BEGINNING if one.writes else writers.get((one.key, one.value), BEGINNING))
+        SessionNode(
+            one.operation,
+            one.key,
+            one.value,
+            one.writes,
+            INITIAL_WRITER if one.writes else writers.get((one.key, one.value), INITIAL_WRITER),
+        )
         for one in kept
     ]
 
 
-def of_transactions(history: Transactions) -> list[Node]:
+def transaction_nodes(history: Transactions) -> list[SessionNode]:
     """Return a node for each micro-operation of the committed transactions, in order.
 
     A list read that ends with the transaction's own appends becomes two nodes: one for the external prefix and one for the own appends.
     """
-    nodes: list[Node] = []
+    nodes: list[SessionNode] = []
     shows: list[Value | Nothing] = []  # per node: the value or last element that identifies the writer
     writers: dict[tuple[Value, Value | Nothing], int] = {}
-    lists = isinstance(history, Lists)
+    lists = isinstance(history, ListAppendHistory)
     for number, operation in enumerate(history.operations):
         if history.committed(number):
             mine: dict[Value, dict[Value, int]] = {}
@@ -79,26 +85,26 @@ def of_transactions(history: Transactions) -> list[Node]:
                 elif not operation.ok:
                     continue
                 elif lists and value and value[-1] in own:
-                    others = of_others(value, (*own,))
+                    others = strip_own_appends(value, (*own,))
                     read = (*(own[item] for item in value if item in own),)
-                    nodes.append(Node(operation, key, value, writes=False, own=read))
+                    nodes.append(SessionNode(operation, key, value, writes=False, own=read))
                     shows.append(others[-1] if others else Nothing.READ)
-                nodes.append(Node(operation, key, value, function != READ))
+                nodes.append(SessionNode(operation, key, value, function != READ))
                 shows.append(value if not lists or function != READ else value[-1] if value else Nothing.READ)
     return [
-        node if node.writes else node._replace(writer=writers.get((node.key, shown), BEGINNING))
+        node if node.writes else node._replace(writer=writers.get((node.key, shown), INITIAL_WRITER))
         for node, shown in zip(nodes, shows, strict=True)
     ]
 
 
-def appended(history: Transactions, nodes: Sequence[Node]) -> dict[Value, List]:
+def infer_list_orders(history: Transactions, nodes: Sequence[SessionNode]) -> dict[Value, ListOrder]:
     """Return the order of appends to each list, as far as reads reveal it."""
-    if not isinstance(history, Lists):
+    if not isinstance(history, ListAppendHistory):
         return {}
     numbers = {(node.key, node.value): number for number, node in enumerate(nodes) if node.writes}
-    found: dict[Value, List] = {}
+    found: dict[Value, ListOrder] = {}
     for key, log in history.logs.items():
         seen = {*log.order}
         known = [numbers[key, item] for item in log.order if (key, item) in numbers]
-        found[key] = List(known, [numbers[key, item] for item in log.appenders if item not in seen and (key, item) in numbers])
+        found[key] = ListOrder(known, [numbers[key, item] for item in log.appenders if item not in seen and (key, item) in numbers])
     return found

@@ -31,14 +31,14 @@ from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
-from .._support.batch_monitor import Collecting
+from .._support.batch_monitor import BatchMonitor
 from ..history import Operation, Value, render
 from ..linearizability.checker import analyse
 from ..linearizability.specialized.result import NEVER, returned
 from ..models.registers import Register
 from ..specification import Specification
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import Access, Registers, registers, told
+from .accesses import Access, RegisterAccesses, extract_accesses, format_noted_operations
 
 __all__ = ["Regular", "Safe"]
 
@@ -77,7 +77,7 @@ class Safe:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return Collecting(self)
+        return BatchMonitor(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.
@@ -85,7 +85,7 @@ class Safe:
         Raises:
             SpecificationError: An operation is neither a read nor a write.
         """
-        found = registers(self.specification, _select(operations, self.functions), "a safe register")
+        found = extract_accesses(self.specification, _select(operations, self.functions), "a safe register")
         for accesses in found.by_key().values():
             violation = _find_bad_read(accesses, found.initial, safe=True)
             if violation is not None:
@@ -119,7 +119,7 @@ class Regular:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return Collecting(self)
+        return BatchMonitor(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.
@@ -128,7 +128,7 @@ class Regular:
             SpecificationError: An operation is neither a read nor a write.
         """
         operations = [*_select(operations, self.functions)]
-        found = registers(self.specification, operations, "a regular register")
+        found = extract_accesses(self.specification, operations, "a regular register")
         for accesses in found.by_key().values():
             violation = _find_bad_read(accesses, found.initial, safe=False)
             if violation is not None:
@@ -137,7 +137,7 @@ class Regular:
             return self._check_strong(found, operations)
         return Verdict(self.name, Status.VALID, "every read returned the value last written, or one that was being written")
 
-    def _check_strong(self, found: Registers, operations: Sequence[Operation]) -> Verdict:
+    def _check_strong(self, found: RegisterAccesses, operations: Sequence[Operation]) -> Verdict:
         repeated = found.repeated()
         if repeated:
             if analyse(self.specification, operations, SEARCH_BUDGET).status is Status.VALID:
@@ -155,7 +155,7 @@ def _select(operations: Iterable[Operation], functions: frozenset[str] | None) -
 
 
 def _verdict(name: str, violation: RegisterViolation) -> Verdict:
-    lines = told(*violation.rows)
+    lines = format_noted_operations(*violation.rows)
     shown = dict.fromkeys(operation.id for operation, _note in violation.rows)
     events = [event for one, _note in violation.rows for event in (one.invoked, one.completed) if event is not None]
     return Verdict(name, Status.INVALID, violation.why, Evidence(violation.kind, lines, tuple(shown), tuple(dict.fromkeys(events))))

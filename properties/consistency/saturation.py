@@ -20,8 +20,8 @@ from heapq import heappop, heappush
 from itertools import pairwise
 
 from ..history import Operation, Value, render
-from ..isolation.arbitration import BEGINNING, Arbitration, Edge, path
-from .accesses import Access, Registers
+from ..isolation.arbitration import INITIAL_WRITER, Arbitration, Edge, find_shortest_path
+from .accesses import Access, RegisterAccesses
 from .interleavings import Awaiting, Required
 
 __all__ = ["Saturation"]
@@ -36,7 +36,7 @@ EFFORT = 30_000_000
 class Saturation:
     """The precedence graph over register accesses whose written values are unique."""
 
-    def __init__(self, found: Registers) -> None:
+    def __init__(self, found: RegisterAccesses) -> None:
         read = {(one.key, one.value) for one in found.accesses if not one.writes}
         # A pending write that was never read can be omitted.
         self.nodes = [
@@ -47,7 +47,7 @@ class Saturation:
             (one for one in self.nodes if not one.writes and (one.key, one.value) not in writers and one.value != found.initial), None
         )
         """The first read of a value that was never written, or None."""
-        self.writer = [BEGINNING if one.writes else writers.get((one.key, one.value), BEGINNING) for one in self.nodes]
+        self.writer = [INITIAL_WRITER if one.writes else writers.get((one.key, one.value), INITIAL_WRITER) for one in self.nodes]
         self._initial = found.initial
         self.before = Arbitration(len(self.nodes))
         self._successors: list[list[int]] = [[] for _ in self.nodes]
@@ -64,7 +64,7 @@ class Saturation:
             last[process] = number
             if previous >= 0:
                 self._add(previous, number, PROGRAM)
-            if self.writer[number] != BEGINNING:
+            if self.writer[number] != INITIAL_WRITER:
                 self._add(self.writer[number], number, READ)
             if one.writes:
                 places, writes = rows.setdefault(one.key, {}).setdefault(process, ([], []))
@@ -137,12 +137,12 @@ class Saturation:
             if one.writes:
                 continue
             writer = self.writer[node]
-            before, after = (nothing, everything) if writer == BEGINNING else (latest[writer], earliest[writer])
+            before, after = (nothing, everything) if writer == INITIAL_WRITER else (latest[writer], earliest[writer])
             for process, places, writes in self._rows.get(one.key, ()):
                 at = bisect_right(places, latest[node][process]) - 1
                 if at >= 0 and places[at] > before[process] and writes[at] != writer:
                     self.before.overwritten(writes[at], writer, node)
-                    if writer != BEGINNING:
+                    if writer != INITIAL_WRITER:
                         self._successors[writes[at]].append(writer)
                     new = True
                 at = bisect_left(places, after[process])
@@ -193,7 +193,7 @@ class Saturation:
         while ready:
             _writes, called, node = heappop(ready)
             one = self.nodes[node]
-            now = one.key, current.get(one.key, BEGINNING)
+            now = one.key, current.get(one.key, INITIAL_WRITER)
             if one.writes:
                 if readers.get(now):
                     heappush(held.setdefault(one.key, []), (called, node))
@@ -225,7 +225,7 @@ class Saturation:
             return found
         assert self.before.vanished is not None
         write, reader = self.before.vanished
-        return [(write, reader, BEGINNING), (reader, write, OVERWRITTEN)]
+        return [(write, reader, INITIAL_WRITER), (reader, write, OVERWRITTEN)]
 
     def way(self, edge: Edge) -> list[Edge]:
         """Return the path of process and reads-from edges on which a derived edge rests, or [] if there is none."""
@@ -233,15 +233,15 @@ class Saturation:
         start, end = source, target if why < 0 else why
         if why == OVERWRITTEN:  # the path starts at the write that the read returned
             start = self.writer[source]
-        if start == BEGINNING or why == READ or (why == PROGRAM and self._process[source] == self._process[target]):
+        if start == INITIAL_WRITER or why == READ or (why == PROGRAM and self._process[source] == self._process[target]):
             return []
         predecessors: list[list[int]] = []
         last: dict[int, int] = {}
         for number, process in enumerate(self._process):
-            known = last.get(process, BEGINNING), self.writer[number]
-            predecessors.append([one for one in known if one != BEGINNING])
+            known = last.get(process, INITIAL_WRITER), self.writer[number]
+            predecessors.append([one for one in known if one != INITIAL_WRITER])
             last[process] = number
-        steps = pairwise(path(predecessors, start, end))
+        steps = pairwise(find_shortest_path(predecessors, start, end))
         return [(one, other, READ if self.writer[other] == one else PROGRAM) for one, other in steps]
 
     def why(self, edge: Edge) -> str:

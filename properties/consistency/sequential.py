@@ -25,18 +25,18 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from .._support.batch_monitor import Collecting
-from .._support.interruption import Interrupted, Judgement
+from .._support.batch_monitor import BatchMonitor
+from .._support.interruption import CheckScope, Interrupted
 from ..history import Operation
 from ..linearizability.checker import analyse, parts_of
-from ..linearizability.search_progress import advice_on
+from ..linearizability.search_progress import suggest_search_hints
 from ..models.independent import Independent
 from ..models.kv import KeyValue
 from ..models.registers import CasRegister, Register
-from ..models.user_model import guarded
+from ..models.user_model import guard_specification
 from ..specification import Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import registers, told
+from .accesses import extract_accesses, format_noted_operations
 from .interleavings import Awaiting, Interleavings, Required
 from .saturation import Saturation
 
@@ -81,7 +81,7 @@ class SequentiallyConsistent:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a later write can justify an earlier read."""
-        return Collecting(self)
+        return BatchMonitor(self)
 
     def judge(self, operations: Iterable[Operation], expired: Callable[[], bool] | None = None) -> Verdict:
         """Check a history for sequential consistency.
@@ -126,7 +126,7 @@ class SequentiallyConsistent:
         if saturation is not None:
             if saturation.unwritten is not None:
                 read = saturation.unwritten.operation
-                evidence = Evidence("never-written", told((read, "that value was never written")), (read.id,))
+                evidence = Evidence("never-written", format_noted_operations((read, "that value was never written")), (read.id,))
                 return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: that value was never written", evidence)
             if not saturation.close(expired):
                 return Status.INVALID, self._cycle_verdict(saturation)
@@ -135,9 +135,9 @@ class SequentiallyConsistent:
                 return Status.VALID, "by an order built from the required precedences"
             required, awaiting = saturation.required(), saturation.awaiting()
             counting = [one.operation for one in saturation.nodes]
-        search = Interleavings(guarded(self.specification, counting), counting, required, awaiting)
+        search = Interleavings(guard_specification(self.specification, counting), counting, required, awaiting)
         judged = f"{len(counting)} operations by {self.specification.name}, in any order that each process allows"
-        with Judgement(lambda: f"{judged}; {search.steps:,} steps{advice_on(self.specification)}") as judgement:
+        with CheckScope(lambda: f"{judged}; {search.steps:,} steps{suggest_search_hints(self.specification)}") as judgement:
             outcome = search.run(1 << 62 if self.budget is None else self.budget, judgement.asking(expired))
         steps = f"{search.steps} step{'' if search.steps == 1 else 's'}"
         if outcome:
@@ -157,7 +157,7 @@ class SequentiallyConsistent:
         if type(each) not in (Register, CasRegister, KeyValue):
             return None
         try:
-            found = registers(self.specification, members, self.name)
+            found = extract_accesses(self.specification, members, self.name)
         except SpecificationError:  # compare-and-sets or appends
             return None
         return None if found.repeated() else Saturation(found)
@@ -167,7 +167,7 @@ class SequentiallyConsistent:
         steps = [step for edge in edges for step in (*saturation.way(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
         operations = [saturation.nodes[number].operation for number in numbers]
-        lines = [*told(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.why, steps))]
+        lines = [*format_noted_operations(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.why, steps))]
         lines.append("So each of them would have to come before itself, in any order that respects the processes.")
         why = f"{len(edges)} operations would each have to come before the next, in a cycle: {'; '.join(map(saturation.why, edges[:3]))}"
         evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
@@ -181,7 +181,7 @@ class SequentiallyConsistent:
         earlier = len(order) - len(placed)
         lines = [f"(an order of {earlier} earlier operation{'' if earlier == 1 else 's'}, then)"] if earlier else []
         refused = [(one, why or "could come next, but leads no further") for one, why in rows[:SHOWN]]
-        lines += told(*((one, "") for one in placed), *refused)
+        lines += format_noted_operations(*((one, "") for one in placed), *refused)
         if len(rows) > SHOWN:
             lines.append(f"(and {len(rows) - SHOWN} processes more, none of which can go on)")
         # The decisive operation goes last.

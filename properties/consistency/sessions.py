@@ -35,21 +35,21 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from .._support.batch_monitor import Collecting
+from .._support.batch_monitor import BatchMonitor
 from ..history import Operation, Value
-from ..isolation.anomalies import meaning
-from ..isolation.arbitration import BEGINNING, Arbitration, Edge, Visibility, path
+from ..isolation.anomalies import describe_anomaly_kind
+from ..isolation.arbitration import INITIAL_WRITER, Arbitration, Edge, Visibility, find_shortest_path
 from ..isolation.explain_cycle import explained
-from ..isolation.explain_transactions import Places, in_history, legend, shown
-from ..isolation.list_append import Lists
-from ..isolation.rw_register import Registers as Transactional
+from ..isolation.explain_transactions import Places, format_legend, format_txn_value, in_history
+from ..isolation.list_append import ListAppendHistory
+from ..isolation.rw_register import RegisterHistory as Transactional
 from ..isolation.transactions import AmbiguityError, Transactions
-from ..isolation.version_nodes import Layers
+from ..isolation.version_nodes import VersionNodes
 from ..models.registers import Register
 from ..specification import Specification, SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import Registers, registers, told
-from .nodes import List, Node, appended, of_registers, of_transactions
+from .accesses import RegisterAccesses, extract_accesses, format_noted_operations
+from .nodes import ListOrder, SessionNode, infer_list_orders, register_nodes, transaction_nodes
 
 __all__ = ["GUARANTEES", "SessionGuarantee"]
 
@@ -112,7 +112,7 @@ class SessionGuarantee:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return Collecting(self)
+        return BatchMonitor(self)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.
@@ -123,55 +123,55 @@ class SessionGuarantee:
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         if self.workload:
             try:
-                history: Transactions = Lists(chosen) if self.workload == "list-append" else Transactional(chosen)
+                history: Transactions = ListAppendHistory(chosen) if self.workload == "list-append" else Transactional(chosen)
             except AmbiguityError as error:
                 return Verdict(self.name, Status.UNKNOWN, str(error))
             wrong = next((anomaly for anomaly in history.findings.anomalies() if anomaly.kind in ALWAYS_INVALID), None)
             if wrong is not None:
                 evidence = Evidence(wrong.kind, (*explained(wrong, chosen, self.places),), wrong.operations)
-                return Verdict(self.name, Status.INVALID, f"{wrong.kind}: {meaning(wrong.kind)}", evidence)
-            nodes = of_transactions(history)
-            lists = appended(history, nodes)
+                return Verdict(self.name, Status.INVALID, f"{wrong.kind}: {describe_anomaly_kind(wrong.kind)}", evidence)
+            nodes = transaction_nodes(history)
+            lists = infer_list_orders(history, nodes)
             early = self._find_future_read(nodes, lists)
             return self._check_sessions(nodes, lists) if early is None else early
-        found = registers(self.specification, chosen, f"the guarantee of {self.guarantee}")
+        found = extract_accesses(self.specification, chosen, f"the guarantee of {self.guarantee}")
         repeated = found.repeated()
         if repeated:
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
-        nodes = of_registers(found)
+        nodes = register_nodes(found)
         unreadable = self._find_unwritten_read(found, nodes)
         unreadable = self._find_future_read(nodes, {}) if unreadable is None else unreadable
         return self._check_sessions(nodes, {}) if unreadable is None else unreadable
 
-    def _find_unwritten_read(self, found: Registers, nodes: Sequence[Node]) -> Verdict | None:
+    def _find_unwritten_read(self, found: RegisterAccesses, nodes: Sequence[SessionNode]) -> Verdict | None:
         """Return an invalid verdict for the first read of a value that was never written, or None."""
         for node in nodes:
-            if not node.writes and node.writer == BEGINNING and node.value != found.initial:
+            if not node.writes and node.writer == INITIAL_WRITER and node.value != found.initial:
                 why = f"{node.operation.describe()}: that value was never written"
-                lines = told((node.operation, "that value was never written"))
+                lines = format_noted_operations((node.operation, "that value was never written"))
                 return Verdict(self.name, Status.INVALID, why, Evidence("never-written", lines, (node.operation.id,)))
         return None
 
-    def _find_future_read(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict | None:
+    def _find_future_read(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict | None:
         """Return an invalid verdict for the first read of a value that was written only afterward, or None."""
         latest = {write: other for row in lists.values() for write, other in row.latest(nodes)}
         for number, node in enumerate(nodes):
-            if node.writer == BEGINNING:
+            if node.writer == INITIAL_WRITER:
                 continue
             write = nodes[node.writer].operation
             if write is node.operation and node.writer > number:
                 why = f"{node.operation.describe()}: that was written after it had been read"
-                rows = told((node.operation, "read what it wrote later"))
+                rows = format_noted_operations((node.operation, "read what it wrote later"))
                 return Verdict(self.name, Status.INVALID, why, Evidence("future-read", rows, (write.id,)))
             if write is not node.operation:
                 write = nodes[latest.get(node.writer, node.writer)].operation
             if write.invoked > (node.operation.completed or 0):
                 why = f"{node.operation.describe()}: that was written after it had returned"
-                rows = told((write, "was called after the read had returned"), (node.operation, ""))
+                rows = format_noted_operations((write, "was called after the read had returned"), (node.operation, ""))
                 return Verdict(self.name, Status.INVALID, why, Evidence("future-read", rows, (write.id, node.operation.id)))
         return None
 
-    def _check_sessions(self, nodes: Sequence[Node], lists: Mapping[Value, List]) -> Verdict:
+    def _check_sessions(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict:
         sessions = Sessions(nodes, GUARANTEES[self.guarantee], lists)
         edges = sessions.circle()
         if edges is None:
@@ -184,9 +184,9 @@ class SessionGuarantee:
         operations = [*{nodes[number].operation.id: nodes[number].operation for number in numbers}.values()]
         reasons = [sessions.why(edge) for edge in edges]
         decisive = next((reason for reason, edge in zip(reasons, edges, strict=True) if edge[2] >= 0), reasons[-1])
-        who: Iterable[str] = told(*((one, "") for one in operations))
+        who: Iterable[str] = format_noted_operations(*((one, "") for one in operations))
         if self.workload:
-            decisive, who = "a transaction missed a write that it had to see", legend(operations, self.places(operations))
+            decisive, who = "a transaction missed a write that it had to see", format_legend(operations, self.places(operations))
         lines = (*who, *dict.fromkeys(map(sessions.why, steps)), "So each of these would have to come before itself.")
         events = tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
         evidence = Evidence(self.guarantee, lines, tuple(one.id for one in operations), events)
@@ -198,12 +198,12 @@ class SessionGuarantee:
 class Sessions:
     """The visibility graph of reads and writes under the session edges `steps`.  `lists` gives the version order of list keys."""
 
-    def __init__(self, nodes: Sequence[Node], steps: tuple[str, ...], lists: Mapping[Value, List]) -> None:
+    def __init__(self, nodes: Sequence[SessionNode], steps: tuple[str, ...], lists: Mapping[Value, ListOrder]) -> None:
         self.nodes = nodes
         self._steps = steps
         self._lists = lists
         read = ((node.key, node.writer) for node in nodes if not node.writes)
-        self._layers = Layers({key: row.known for key, row in lists.items() if row.known}, read, len(nodes))
+        self._layers = VersionNodes({key: row.known for key, row in lists.items() if row.known}, read, len(nodes))
         names: dict[str, int] = {}
         self._session = [names.setdefault(node.operation.process, len(names)) for node in nodes]
         self.count = len(names)
@@ -214,18 +214,18 @@ class Sessions:
             session, kind = self._session[number], "w" if node.writes else "r"
             row = [last[session, one] for one in "wr" if f"{one}{kind}" in steps and (session, one) in last]
             # A read also follows the version that it returned and its transaction's last own append.
-            row += [seen for seen in (self._seen(node), *node.own[-1:]) if seen != BEGINNING and seen not in row]
+            row += [seen for seen in (self._seen(node), *node.own[-1:]) if seen != INITIAL_WRITER and seen not in row]
             self.predecessors.append(row)
             last[session, kind] = number
         self.predecessors += self._layers.predecessors
 
-    def _seen(self, node: Node) -> int:
+    def _seen(self, node: SessionNode) -> int:
         """Return the node through which a read sees its value.  A read of an own append reveals nothing about the final prefix."""
         return node.writer if self._owns(node) else self._layers.node(node.key, node.writer)
 
-    def _owns(self, node: Node) -> bool:
+    def _owns(self, node: SessionNode) -> bool:
         """Return True if a read returned a write of its own transaction."""
-        return node.writer != BEGINNING and self.nodes[node.writer].operation is node.operation
+        return node.writer != INITIAL_WRITER and self.nodes[node.writer].operation is node.operation
 
     def circle(self) -> list[Edge] | None:
         """Return the edges of a cycle that violates the guarantee, or None."""
@@ -238,7 +238,7 @@ class Sessions:
             for other in self.predecessors[number]:
                 if other < len(self.nodes) and other != node.writer:
                     found.add(other, number, PROGRAM)
-            if node.writer != BEGINNING:
+            if node.writer != INITIAL_WRITER:
                 found.add(node.writer, number, SAW)
             if node.writes:
                 place = self._session[number], node.key
@@ -271,7 +271,7 @@ class Sessions:
         return any(why == PROGRAM and self.nodes[target].writes for _source, target, why in ways)
 
     def _steps_to(self, reader: int, write: int) -> list[Edge]:
-        way = [number for number in path(self.predecessors, write, reader) if number < len(self.nodes)]
+        way = [number for number in find_shortest_path(self.predecessors, write, reader) if number < len(self.nodes)]
         return [(one, other, SAW if self._saw(other, one) else PROGRAM) for one, other in pairwise(way)]
 
     def _saw(self, reader: int, write: int) -> bool:
@@ -290,7 +290,7 @@ class Sessions:
             latest = next((write for write in reversed(written) if write not in node.own), node.writer)
             if latest != node.writer:
                 found.overwritten(latest, node.writer, number)
-                if node.writer == BEGINNING and latest not in self.predecessors[number]:
+                if node.writer == INITIAL_WRITER and latest not in self.predecessors[number]:
                     self.predecessors[number].append(latest)
 
     def _add_visibility_edges(self, found: Arbitration) -> None:
@@ -300,7 +300,7 @@ class Sessions:
         marks: Iterator[tuple[int, Value, int]] = (
             (number, node.key, number if by_write else node.writer)
             for number, node in enumerate(self.nodes)
-            if node.writes is by_write and (by_write or node.writer != BEGINNING)
+            if node.writes is by_write and (by_write or node.writer != INITIAL_WRITER)
         )
         reads = [[] if node.writes else [(node.key, node.writer, self._seen(node))] for node in self.nodes]
         own = {number: node.own for number, node in enumerate(self.nodes) if node.own}
@@ -338,6 +338,6 @@ class Sessions:
         node = self.nodes[number]
         who = f"T{node.operation.id}" if node.operation.function == "txn" else node.operation.who
         if node.writes:
-            return f"{who}'s write of {shown(node.value)}{'' if node.key is None else f' to {shown(node.key)}'}"
+            return f"{who}'s write of {format_txn_value(node.value)}{'' if node.key is None else f' to {format_txn_value(node.key)}'}"
         value = None if node.operation.result is None else node.value  # show None if that is what was recorded
-        return f"{who}'s read of {'' if node.key is None else f'{shown(node.key)} = '}{shown(value)}"
+        return f"{who}'s read of {'' if node.key is None else f'{format_txn_value(node.key)} = '}{format_txn_value(value)}"

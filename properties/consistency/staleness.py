@@ -25,17 +25,17 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from .._support.batch_monitor import Collecting
+from .._support.batch_monitor import BatchMonitor
 from ..history import Operation, Value
-from ..linearizability.checker import DEFAULT_BUDGET, Analysis, analyse
+from ..linearizability.checker import DEFAULT_BUDGET, LinearizabilityAnalysis, analyse
 from ..linearizability.explanation import explain
 from ..linearizability.specialized.result import returned
 from ..models.independent import Independent
 from ..models.registers import Register
-from ..models.user_model import guarded
+from ..models.user_model import guard_specification
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import Access, Registers, registers, told
+from .accesses import Access, RegisterAccesses, extract_accesses, format_noted_operations
 
 __all__ = ["BoundedStaleness", "KAtomic"]
 
@@ -80,7 +80,7 @@ class BoundedStaleness:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks each time the history grows by half."""
-        return Collecting(self, growth=1.5, first=12)
+        return BatchMonitor(self, growth=1.5, first=12)
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
         """Check that no read is staler than `seconds`.
@@ -107,7 +107,7 @@ class BoundedStaleness:
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         each = self.specification.each if type(self.specification) is Independent else self.specification
-        if self.seconds and type(each).pure is Specification.pure and guarded(each) is not each:
+        if self.seconds and type(each).pure is Specification.pure and guard_specification(each) is not each:
             raise SpecificationError(f"{each.name} does not say which operations are reads: define its `pure` method")
         note = (f"(every read was allowed to be {by} behind)",) if self.seconds else ()
         return _invalid_verdict(self.name, "too-stale", self.specification, analysis, chosen, note)
@@ -214,7 +214,7 @@ class KAtomic:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks each time the history grows by half."""
-        return Collecting(self, growth=1.5, first=12)
+        return BatchMonitor(self, growth=1.5, first=12)
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
         """Check that every read returns one of the last `versions` values.
@@ -230,7 +230,7 @@ class KAtomic:
             SpecificationError: An operation is neither a read nor a write.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
-        found = registers(self.specification, chosen, "k-atomicity")
+        found = extract_accesses(self.specification, chosen, "k-atomicity")
         keys = [wrong for accesses in found.by_key().values() if (wrong := _overtaken(accesses, found, self.versions)) is not None]
         if keys:
             return self._overtaken(keys[0])
@@ -254,7 +254,7 @@ class KAtomic:
         newer = f"{self.versions} newer value{' had' if self.versions == 1 else 's had'}"
         why = f"{read.describe()}: at least {newer} been written before it was called"
         why = why if len(rows) > 1 else f"{read.describe()}: {rows[0][1]}"
-        lines = told(*rows)
+        lines = format_noted_operations(*rows)
         operations = [one for one, _note in rows]
         evidence = Evidence(kind, lines, tuple(one.id for one in operations), _events(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
@@ -269,14 +269,14 @@ def _normalize(access: Access, *, keyed: bool) -> Operation:
     return msgspec.structs.replace(access.operation, function="read", argument=argument, result=access.value)
 
 
-def _not_atomic(found: Registers) -> dict[Value, None]:
+def _not_atomic(found: RegisterAccesses) -> dict[Value, None]:
     """Return the keys that cannot be shown linearizable without a search."""
     register = Register(found.initial)
     keys = {key: [_normalize(access, keyed=False) for access in accesses] for key, accesses in found.by_key().items()}
     return {key: None for key, members in keys.items() if analyse(register, members, 0).status is not Status.VALID}
 
 
-def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> list[tuple[Operation, str]] | None:
+def _overtaken(accesses: Sequence[Access], found: RegisterAccesses, versions: int) -> list[tuple[Operation, str]] | None:
     """Return evidence rows for a read of an unwritten value, or of one that `versions` later writes replaced.  Otherwise return None."""
     by_value: dict[Value, list[Operation]] = {}
     for access in accesses:
@@ -310,7 +310,12 @@ def _overtaken(accesses: Sequence[Access], found: Registers, versions: int) -> l
 
 
 def _invalid_verdict(
-    name: str, kind: str, specification: Specification, analysis: Analysis, operations: Sequence[Operation], note: tuple[str, ...]
+    name: str,
+    kind: str,
+    specification: Specification,
+    analysis: LinearizabilityAnalysis,
+    operations: Sequence[Operation],
+    note: tuple[str, ...],
 ) -> Verdict:
     """Build an invalid verdict from the search's explanation, using the event indices of the original `operations`."""
     assert analysis.deepest is not None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ..history import Event, Incident, Observe, Value, render
 from .selectors import SHOWN
 
-__all__ = ["Meanwhile"]
+__all__ = ["FaultContext"]
 
 _ENDS = {"kill": "was killed", "power-loss": "lost power", "exit": "ended its program", "crash": "crashed"}
 """The incidents that take a host down, each with its wording for messages."""
@@ -14,7 +14,7 @@ LONGEST = 200
 """The most characters of an observed string that are shown."""
 
 
-class Meanwhile:
+class FaultContext:
     """A tracker of each host's latest outage and latest observation.  Cost: constant per event."""
 
     def __init__(self) -> None:

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .fault_context import Meanwhile
-from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, arguments_of, excused, listed, results_of, shown
+from .fault_context import FaultContext
+from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, arguments_of, exemption_reason, format_items, results_of, selector_name
 
 __all__ = ["Durable", "Progress", "Terminal"]
 
@@ -37,7 +37,7 @@ class Durable:
     @property
     def name(self) -> str:
         """The name used in verdicts, such as `Durable(issue)`."""
-        return f"Durable({shown(self.acknowledged)})"
+        return f"Durable({selector_name(self.acknowledged)})"
 
     def start(self) -> Monitor:
         """Return a monitor for one run."""
@@ -88,9 +88,9 @@ class _DurabilityMonitor:
                 reason = f"all {len(due)} items that were {before} survived" if due else f"nothing was {before}"
             return Verdict(name, Status.VALID, reason)
         lines = [f"{by.describe()}, acknowledged at {by.completed_at:.3f} s" for by in [*lost.values()][:SHOWN]]
-        lines.append(f"{audit.process} {audit.function}, invoked at {audit.invoked_at:.3f} s, does not show {listed(lost)}")
+        lines.append(f"{audit.process} {audit.function}, invoked at {audit.invoked_at:.3f} s, does not show {format_items(lost)}")
         operations = (*(by.id for by in lost.values()), audit.id)
-        reason = f"{len(lost)} of {len(due)} acknowledged items are not in the last {audit.function}, by {audit.who}: {listed(lost)}"
+        reason = f"{len(lost)} of {len(due)} acknowledged items are not in the last {audit.function}, by {audit.who}: {format_items(lost)}"
         return Verdict(name, Status.INVALID, reason, Evidence("lost", tuple(lines), operations, (audit.invoked,)))
 
 
@@ -114,7 +114,7 @@ class Terminal:
     @property
     def name(self) -> str:
         """The name used in verdicts: `Terminal`, with the selector's name if there is one."""
-        return f"Terminal({shown(self.pending)})" if self.pending is not None else "Terminal"
+        return f"Terminal({selector_name(self.pending)})" if self.pending is not None else "Terminal"
 
     def start(self) -> Monitor:
         """Return a monitor for one run."""
@@ -159,10 +159,12 @@ class _TerminalMonitor:
             return Verdict(name, Status.UNKNOWN, "no operation reported the pending items after faults ended")
         if self._last is not None and self._last[1]:
             operation, items = self._last
-            line = f"{operation.process} {operation.function} at {operation.invoked_at:.3f} s shows as pending: {listed(items)}"
+            line = f"{operation.process} {operation.function} at {operation.invoked_at:.3f} s shows as pending: {format_items(items)}"
             evidence = Evidence("pending", (line,), (operation.id,), (operation.invoked,))
             still = f"{len(items)} item{' is' if len(items) == 1 else 's are'} still pending"
-            return Verdict(name, Status.INVALID, f"{still} in the last {operation.function}, by {operation.who}: {listed(items)}", evidence)
+            return Verdict(
+                name, Status.INVALID, f"{still} in the last {operation.function}, by {operation.who}: {format_items(items)}", evidence
+            )
         return Verdict(name, Status.VALID, f"all {self._count} operations ended" if self._count else "there were no operations")
 
 
@@ -204,7 +206,7 @@ class _ProgressMonitor:
         self._count = 0
         self._refused = 0
         self._exempting_fault = ""
-        self._fault_context = Meanwhile()
+        self._fault_context = FaultContext()
 
     def feed(self, event: Event) -> Verdict | None:
         self._fault_context.feed(event)
@@ -243,7 +245,7 @@ class _ProgressMonitor:
         if self._calm is None:
             return Verdict(self._property.name, Status.UNKNOWN, NEVER_CALM)
         if self._exempting_fault:
-            return Verdict(self._property.name, Status.VALID, excused(self._exempting_fault))
+            return Verdict(self._property.name, Status.VALID, exemption_reason(self._exempting_fault))
         for invoke in self._open():
             return self._invalid(operation_of(invoke, None), invoke.index)
         functions = self._property.functions

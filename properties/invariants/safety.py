@@ -16,7 +16,7 @@ from typing import ClassVar
 
 from ..history import Complete, Event, HistoryError, Incident, Invoke, Observe, Operation, Value, render
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, results_of, shown
+from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, results_of, selector_name
 
 __all__ = ["Converges", "NoCrash", "NoDuplicates"]
 
@@ -110,7 +110,7 @@ class NoDuplicates:
     @property
     def name(self) -> str:
         """The name used in verdicts, such as `NoDuplicates(audit)`."""
-        return f"NoDuplicates({shown(self.select) or self.observed})"
+        return f"NoDuplicates({selector_name(self.select) or self.observed})"
 
     def start(self) -> Monitor:
         """Return a monitor for one run."""

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from ..history import Complete, Event, HistoryError, Invoke, Operation, Value, operation_of, render
 
-__all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "excused", "listed", "results_of", "shown"]
+__all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exemption_reason", "format_items", "results_of", "selector_name"]
 
 Selector: TypeAlias = "Callable[[Operation], Iterable[Value] | None]"
 """A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
@@ -18,7 +18,7 @@ SHOWN = 8
 NEVER_CALM = "the run ended before its recovery phase, so this was not checked"
 
 
-def excused(fault: Value) -> str:
+def exemption_reason(fault: Value) -> str:
     """Return the verdict's reason for a property that stopped checking when this kind of fault was injected."""
     return f"nothing is demanded after {fault}"
 
@@ -38,7 +38,7 @@ class Pairing:
         return None
 
 
-def listed(items: Iterable[Value]) -> str:
+def format_items(items: Iterable[Value]) -> str:
     """Format the first few items, followed by the number of remaining ones."""
     rest = [*items]
     more = f" and {len(rest) - SHOWN} more" if len(rest) > SHOWN else ""
@@ -67,7 +67,7 @@ def arguments_of(function: str) -> Selector:
     return lambda operation: (operation.argument,) if operation.function == function and operation.ok else None
 
 
-def shown(selector: Selector | str | None) -> str:
+def selector_name(selector: Selector | str | None) -> str:
     """Return a selector's name for use in the name of a property."""
     if selector is None or isinstance(selector, str):
         return selector or ""

@@ -2,7 +2,7 @@
 
 1. Infer the version order and find the anomalies of single reads (`list_append.py`, `rw_register.py`).
 2. Build the dependency graph and test it for any cycle (`dependencies.py`).  Most histories have none.
-3. If there is a cycle, classify the cycles (`cycles.py`) and explain each kind.
+3. If there is a cycle, classify the cycles (`classify_cycles.py`) and explain each kind.
 4. Decide the weak levels that are still open (`weak.py`).
 5. If consistent view is not ruled out, add the edges that it forces and look for cycles again (`inferred_order.py`).
 6. Decide the remaining levels, such as serializability and snapshot isolation, by a complete search (`strong.py`).
@@ -20,21 +20,21 @@ from typing import Any
 from msgspec.structs import replace
 
 from ..history import FAIL, Operation, Value
-from ..models.user_model import with_outcomes
+from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
-from .anomalies import Anomaly, Why
-from .cycles import cycles
-from .explain_cycle import in_words
+from .anomalies import Anomaly, EdgeExplanation
+from .cycles import classify_cycles
+from .explain_cycle import build_cycle_anomaly
 from .explain_transactions import READ
-from .inferred_order import Forced, at_least_single
-from .levels import implied, ruled_out, strongest
-from .list_append import Lists
-from .rw_register import Registers
+from .inferred_order import ForcedEdges, at_least_single
+from .levels import implied_anomalies, ruled_out, strongest
+from .list_append import ListAppendHistory
+from .rw_register import RegisterHistory
 from .serial import serial_order
 from .strong import strong_anomalies
-from .subhistory import Excerpt
+from .subhistory import Subhistory
 from .transactions import AmbiguityError, Transactions
-from .weak import WEAK, Commits, weak_anomaly
+from .weak import WEAK, CommitIndex, weak_anomaly
 
 __all__ = ["WORKLOADS", "Analysis", "analyse"]
 
@@ -101,7 +101,7 @@ def analyse(
     """
     if workload not in WORKLOADS:
         raise SpecificationError(f"unknown workload {workload!r}: choose {' or '.join(WORKLOADS)}")
-    given = with_outcomes(operations)
+    given = check_outcome_types(operations)
     ambiguous = ""
     writers: tuple[int, ...] = ()
     try:
@@ -111,14 +111,18 @@ def analyse(
         ambiguous, writers = str(error), (*error.writers,)
         history = _parse(_drop_keys(given, frozenset(error.keys)), workload, sequential_keys, linearizable_keys)
     consistent = history.dependencies.consistent()
-    if consistent and not history.findings.counts and (not isinstance(history, Registers) or (weak and serial_order(history) is not None)):
+    if (
+        consistent
+        and not history.findings.counts
+        and (not isinstance(history, RegisterHistory) or (weak and serial_order(history) is not None))
+    ):
         return Analysis(len(given), standing=strongest(()), ambiguous=ambiguous, writers=writers, serial=True)
     suspects = [] if consistent else _find_cycles(history)
     _relabel_uncertain_g0(history, lambda others: _parse(others, workload, sequential_keys, linearizable_keys))
     undecided: list[str] = []
     unasked: list[str] = []
     # Lists reveal their version order, so an acyclic list history already has a serial order.
-    if not consistent or isinstance(history, Registers):
+    if not consistent or isinstance(history, RegisterHistory):
         undecided, unasked = _check_other_levels(history, suspects, level, weak=weak)
     counts = history.findings.counts
     anomalies = history.findings.anomalies()
@@ -139,8 +143,8 @@ def _check_other_levels(history: Transactions, suspects: Sequence[int], level: s
     out = frozenset(ruled_out(findings.counts))
     settled = out.issuperset(WEAK.values())
     few = (node for node in suspects if node < history.dependencies.transactions)
-    registers = isinstance(history, Registers)
-    commits = Commits(Excerpt(history, few) if history.ordered else history) if weak and (registers or not settled) else None
+    registers = isinstance(history, RegisterHistory)
+    commits = CommitIndex(Subhistory(history, few) if history.ordered else history) if weak and (registers or not settled) else None
     if commits is not None and not settled:
         anomaly = weak_anomaly(commits)
         if anomaly is not None and WEAK[anomaly.kind] not in out and findings.wants(anomaly.kind):
@@ -151,7 +155,7 @@ def _check_other_levels(history: Transactions, suspects: Sequence[int], level: s
     # If every cycle needs real time, a total version order exists.  Only the real-time levels can then be refuted.
     serial = history.ordered and all(kind.endswith("-realtime") for kind in findings.counts if kind.startswith("G"))
     if "consistent-view" not in out and not (serial and "strong-snapshot-isolation" in out):
-        forced = Forced(history)
+        forced = ForcedEdges(history)
         if forced.reasons and not history.dependencies.consistent():
             _find_cycles(history, forced)
     if commits is None:
@@ -176,8 +180,8 @@ def _parse(operations: Sequence[Operation], workload: str, sequential_keys: bool
 
 def _build_history(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
     if workload == "list-append":
-        return Lists(operations)
-    return Registers(operations, sequential_keys=sequential_keys, linearizable_keys=linearizable_keys)
+        return ListAppendHistory(operations)
+    return RegisterHistory(operations, sequential_keys=sequential_keys, linearizable_keys=linearizable_keys)
 
 
 def _add_read_placeholders(operation: Operation) -> Operation:
@@ -213,23 +217,23 @@ def _relabel_uncertain_g0(history: Transactions, read: Callable[[Sequence[Operat
     for anomaly in write_cycles:
         findings.rename(anomaly.kind, anomaly.kind.replace("G0", "G1c"))
     certain = read([replace(operation, outcome=FAIL) if operation.pending else operation for operation in history.operations])
-    for kind, cycle in cycles(certain.dependencies, [operation.process for operation in certain.operations]):
+    for kind, cycle in classify_cycles(certain.dependencies, [operation.process for operation in certain.operations]):
         if kind.startswith("G0") and findings.wants(kind):
-            findings.keep(in_words(kind, cycle, certain.operations, certain.why))
+            findings.keep(build_cycle_anomaly(kind, cycle, certain.operations, certain.why))
 
 
-def _find_cycles(history: Transactions, forced: Forced | None = None) -> Sequence[int]:
+def _find_cycles(history: Transactions, forced: ForcedEdges | None = None) -> Sequence[int]:
     """Record one cycle of each kind, using the `forced` edges if given.  Return the nodes that may lie on a cycle."""
     findings = history.findings
-    before = frozenset() if forced is None else implied(findings.counts)
+    before = frozenset() if forced is None else implied_anomalies(findings.counts)
 
-    def why(source: int, target: int, kind: int) -> Why:
+    def why(source: int, target: int, kind: int) -> EdgeExplanation:
         return (forced and forced.why(source, target, kind)) or history.why(source, target, kind)
 
     processes = [operation.process for operation in history.operations]
     suspects = history.dependencies.suspects(processes)
-    for found, cycle in cycles(history.dependencies, processes, suspects):
+    for found, cycle in classify_cycles(history.dependencies, processes, suspects):
         kind = found if forced is None else at_least_single(found)
         if kind not in before and findings.wants(kind):
-            findings.keep(in_words(kind, cycle, history.operations, why))
+            findings.keep(build_cycle_anomaly(kind, cycle, history.operations, why))
     return suspects

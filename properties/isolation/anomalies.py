@@ -12,7 +12,7 @@ from .levels import ANOMALIES
 if TYPE_CHECKING:
     import networkx as nx
 
-__all__ = ["Anomaly", "Findings", "Step", "Why", "meaning", "picture"]
+__all__ = ["Anomaly", "AnomalyCollector", "EdgeExplanation", "Step", "describe_anomaly_kind", "picture"]
 
 EXAMPLES = 4
 """The number of examples kept per kind.  A badly broken database can produce one anomaly per read."""
@@ -44,7 +44,7 @@ MEANINGS = {
 COUNTING = {"-process": ", if the order of each process counts", "-realtime": ", if real time counts"}
 
 
-def meaning(kind: str) -> str:
+def describe_anomaly_kind(kind: str) -> str:
     """Return a plain description of an anomaly kind such as `G-single-realtime`."""
     if kind in MEANINGS:
         return MEANINGS[kind]
@@ -52,7 +52,7 @@ def meaning(kind: str) -> str:
     return f"{MEANINGS[kind.removesuffix(suffix)].partition(' (')[0]}{COUNTING[suffix]}"
 
 
-class Why(NamedTuple):
+class EdgeExplanation(NamedTuple):
     """The explanation of an edge: a sentence, the key involved (if any), and the ids of the other transactions that it mentions."""
 
     said: str
@@ -106,7 +106,7 @@ class Anomaly(msgspec.Struct, frozen=True):
         return tuple(dict.fromkeys((*self.operations, *self.witnesses)))
 
 
-class Findings:
+class AnomalyCollector:
     """A collector that counts the anomalies of each kind and keeps the first few examples."""
 
     def __init__(self) -> None:

@@ -23,9 +23,9 @@ from typing import TypeAlias
 
 from .scc import strong_components
 
-__all__ = ["BEGINNING", "EFFORT", "Arbitration", "Edge", "Visibility", "path"]
+__all__ = ["EFFORT", "INITIAL_WRITER", "Arbitration", "Edge", "Visibility", "find_shortest_path"]
 
-BEGINNING = -1
+INITIAL_WRITER = -1
 """The pseudo-writer of every key's initial value."""
 
 NONE: Mapping[int, Container[int]] = MappingProxyType({})
@@ -57,7 +57,7 @@ class Arbitration:
 
     def overwritten(self, write: int, later: int, reader: int) -> None:
         """Record that `reader` returned `later` while `write`, to the same key, was visible."""
-        if later != BEGINNING:
+        if later != INITIAL_WRITER:
             self.add(write, later, reader)
         elif self.vanished is None:
             self.vanished = write, reader
@@ -156,7 +156,7 @@ class Visibility:
             known = [clock for other in predecessors[node] if (clock := clocks[other]) is not None]
             clock = [*map(max, *known)] if len(known) > 1 else known[0].copy() if known else nothing.copy()
             for key, writer, seen in reads[node] if node < len(reads) else ():
-                before_it = nothing if writer == BEGINNING else clocks[seen]
+                before_it = nothing if writer == INITIAL_WRITER else clocks[seen]
                 assert before_it is not None, "who wrote what was read comes before the reader"
                 for chain, positions, writes in rows.get(key, ()):
                     bound, old = clock[chain], before_it[chain]
@@ -205,7 +205,7 @@ class Visibility:
         return {key: [(chain, *row) for chain, row in chains.items()] for key, chains in found.items()}
 
 
-def path(predecessors: Sequence[Sequence[int]], start: int, end: int) -> list[int]:
+def find_shortest_path(predecessors: Sequence[Sequence[int]], start: int, end: int) -> list[int]:
     """Return the nodes of a shortest path from `start` to `end`, inclusive, or [] if there is no path."""
     parents = {end: end}
     level = [end]

@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..history import Value
-from .arbitration import BEGINNING
+from .arbitration import INITIAL_WRITER
 from .dependencies import NEVER
 from .polygraph import NOBODY, Polygraph, Version
-from .weak import Commits
+from .weak import CommitIndex
 
-__all__ = ["Promise", "Schedule"]
+__all__ = ["CommitOrderSearch", "LevelSpec"]
 
 EVENTS_PER_TRANSACTION = 300
 """The search budget, in events examined per transaction."""
@@ -28,7 +28,7 @@ LONGEST = 100
 """A cap on a transaction's duration, in history events, when guessing where it took effect.  Some transactions never complete."""
 
 
-class Promise(NamedTuple):
+class LevelSpec(NamedTuple):
     """An isolation level, the anomaly kind that reports its violation, and the constraints that it imposes.
 
     If `order` is False, the level needs no total order and `visibility.py` decides it.  `updates` then restricts the check to reads of keys
@@ -44,10 +44,10 @@ class Promise(NamedTuple):
     updates: bool = False
 
 
-class Schedule:
+class CommitOrderSearch:
     """A search for a commit order of the transactions `numbers` that satisfies an isolation level."""
 
-    def __init__(self, commits: Commits, promise: Promise, numbers: Sequence[int]) -> None:
+    def __init__(self, commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> None:
         self.commits = commits
         self.promise = promise
         self.numbers = numbers
@@ -123,16 +123,18 @@ class Schedule:
         readers: dict[tuple[Value, int], list[int]] = {}
         for number in self.numbers:
             for key in self.commits.writes[number]:
-                readers[key, BEGINNING] = []
+                readers[key, INITIAL_WRITER] = []
                 readers[key, number] = []
         for number in self.numbers:
             begin = self._begins[number]
             for key, writer in dict.fromkeys(self.commits.reads[number]):
                 if (key, writer) in readers:
                     readers[key, writer].append(begin)
-                    if writer != BEGINNING:
+                    if writer != INITIAL_WRITER:
                         self._successors[self._ends[writer]].append(begin)
         return [
-            Version(key, NOBODY, NOBODY, found) if writer == BEGINNING else Version(key, self._begins[writer], self._ends[writer], found)
+            Version(key, NOBODY, NOBODY, found)
+            if writer == INITIAL_WRITER
+            else Version(key, self._begins[writer], self._ends[writer], found)
             for (key, writer), found in readers.items()
         ]

@@ -32,10 +32,10 @@ from operator import eq
 from typing import NamedTuple, TypeAlias
 
 from .dependencies import FREE, KIND, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies, Successors
-from .levels import implied
+from .levels import implied_anomalies
 from .scc import strong_components
 
-__all__ = ["Cycle", "cycles"]
+__all__ = ["Cycle", "classify_cycles"]
 
 Edge: TypeAlias = tuple[int, int, int]
 """A triple (source, target, kind)."""
@@ -68,7 +68,7 @@ class ProductGraph(NamedTuple):
         return [(source // self.width, target // self.width, kind) for source, target, kind in edges]
 
 
-def cycles(
+def classify_cycles(
     dependencies: Dependencies, processes: Sequence[str], suspects: Sequence[int] | None = None
 ) -> Iterator[tuple[str, Cycle]]:
     """Yield (kind, example) for each kind of cycle in the graph.  Examples use transaction numbers and may include junctions.
@@ -79,7 +79,7 @@ def cycles(
     found: list[str] = []
     for suffix in ("", "-process", "-realtime"):
         for kind in ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item"):
-            if f"{kind}{suffix}" not in implied(found) and (cycle := search.find(kind, suffix)):
+            if f"{kind}{suffix}" not in implied_anomalies(found) and (cycle := search.find(kind, suffix)):
                 found.append(f"{kind}{suffix}")
                 yield f"{kind}{suffix}", cycle
 

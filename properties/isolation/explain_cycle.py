@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from .._support.time_format import moments, timed
+from .._support.time_format import format_time_pairs, has_timestamps
 from ..history import Operation
-from .anomalies import Anomaly, Step, Why
+from .anomalies import Anomaly, EdgeExplanation, Step
 from .cycles import Cycle
 from .dependencies import FREE, KINDS, PROCESS, REALTIME
-from .explain_transactions import Places, in_history, legend, mentioned
+from .explain_transactions import Places, add_txn_positions, format_legend, in_history
 
-__all__ = ["MOST", "explained", "in_time", "in_words", "reasons", "summary"]
+__all__ = ["MOST", "build_cycle_anomaly", "explain_time_edge", "explained", "format_steps", "summarize_anomaly"]
 
 MAX_CYCLE_SHOWN = 20
 """The maximum number of transactions shown for a cycle.  Few cycles are this long."""
@@ -20,7 +20,9 @@ MOST = 60
 """The maximum number of transactions shown for an anomaly that is not a single cycle."""
 
 
-def in_words(kind: str, cycle: Cycle, operations: Sequence[Operation], why: Callable[[int, int, int], Why]) -> Anomaly:
+def build_cycle_anomaly(
+    kind: str, cycle: Cycle, operations: Sequence[Operation], why: Callable[[int, int, int], EdgeExplanation]
+) -> Anomaly:
     """Build the `Anomaly` for `cycle`, whose nodes are indices into `operations` or junctions.
 
     `why(source, target, kind)` explains a dependency edge.  Process and real-time edges are explained here.
@@ -29,16 +31,16 @@ def in_words(kind: str, cycle: Cycle, operations: Sequence[Operation], why: Call
     witnesses: list[int] = []
     for source, target, name in _without_junctions(cycle, len(operations)):
         one, other = operations[source], operations[target]
-        reason = Why(in_time(one, other, name)) if name in (PROCESS, REALTIME) else why(source, target, name)
+        reason = EdgeExplanation(explain_time_edge(one, other, name)) if name in (PROCESS, REALTIME) else why(source, target, name)
         steps.append(Step(one.id, other.id, KINDS[name], reason.said, reason.key))
         witnesses += reason.witnesses if len(steps) <= MAX_CYCLE_SHOWN else ()
-    lines = reasons(steps[:MAX_CYCLE_SHOWN])
+    lines = format_steps(steps[:MAX_CYCLE_SHOWN])
     if len(steps) > MAX_CYCLE_SHOWN:
         lines.append(f"and so on, through {len(steps) - MAX_CYCLE_SHOWN} transactions more, back to T{steps[0].before}")
     return Anomaly(kind, tuple(lines), tuple(step.before for step in steps), tuple(steps), tuple(witnesses))
 
 
-def reasons(steps: Iterable[Step]) -> list[str]:
+def format_steps(steps: Iterable[Step]) -> list[str]:
     """Return one line per edge, with its kind and its justification."""
     listed = [*steps]
     width = max((len(step.kind) for step in listed), default=0)
@@ -60,8 +62,8 @@ def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places 
     wanted = {*chosen, *anomaly.witnesses}
     known = {one.id: one for one in operations if one.id in wanted}
     where = dict(zip(known, places([*known.values()]), strict=True))
-    lines = legend([known[identity] for identity in chosen], [where.pop(identity) for identity in chosen])
-    lines += mentioned(anomaly.lines, where)
+    lines = format_legend([known[identity] for identity in chosen], [where.pop(identity) for identity in chosen])
+    lines += add_txn_positions(anomaly.lines, where)
     return [*lines, _conclusion(anomaly.steps)] if anomaly.steps else lines
 
 
@@ -71,7 +73,7 @@ def _conclusion(steps: Sequence[Step]) -> str:
     return f"So the order would be {', '.join(names)} and then {names[0]} again, which is impossible."
 
 
-def summary(anomaly: Anomaly) -> str:
+def summarize_anomaly(anomaly: Anomaly) -> str:
     """Return a one-sentence summary of an anomaly."""
     if not anomaly.steps:
         return anomaly.lines[0]
@@ -87,11 +89,11 @@ def _without_junctions(cycle: Cycle, count: int) -> Cycle:
     return tuple((source, target if target < count else through[target], kind) for source, target, kind in cycle if kind != FREE)
 
 
-def in_time(one: Operation, other: Operation, kind: int) -> str:
+def explain_time_edge(one: Operation, other: Operation, kind: int) -> str:
     """Return the sentence that justifies a process or real-time edge from `one` to `other`."""
     if kind == PROCESS:
         return f"T{one.id} ran before T{other.id} in {one.who}"
     ended, began = f"event {one.completed}", f"event {other.invoked}"
-    if one.completed_at is not None and one.completed_at < other.invoked_at and timed([one, other]):
-        ((ended, began),) = moments((one.completed_at, other.invoked_at))
+    if one.completed_at is not None and one.completed_at < other.invoked_at and has_timestamps([one, other]):
+        ((ended, began),) = format_time_pairs((one.completed_at, other.invoked_at))
     return f"T{one.id} ended ({ended}) before T{other.id} began ({began})"

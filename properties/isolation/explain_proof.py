@@ -14,15 +14,15 @@ from itertools import combinations
 from typing import NamedTuple, TypeAlias
 
 from ..history import Value
-from .anomalies import Anomaly, Step, Why
-from .arbitration import BEGINNING
-from .commit_order import Promise
+from .anomalies import Anomaly, EdgeExplanation, Step
+from .arbitration import INITIAL_WRITER
+from .commit_order import LevelSpec
 from .dependencies import FREE, KINDS, PROCESS, REALTIME, RW, WR, WW
-from .explain_cycle import MOST, in_time, reasons
-from .explain_transactions import shown
-from .weak import Commits
+from .explain_cycle import MOST, explain_time_edge, format_steps
+from .explain_transactions import format_txn_value
+from .weak import CommitIndex
 
-__all__ = ["refutation"]
+__all__ = ["explain_refutation"]
 
 MAX_DEPTH = 3
 """The maximum nesting depth of case splits."""
@@ -40,7 +40,7 @@ class EdgeCause(NamedTuple):
     """The justification of an edge: its kind, its explanation, and the edges from which it was derived."""
 
     kind: int
-    why: Why
+    why: EdgeExplanation
     needs: tuple[Edge, ...] = ()
 
 
@@ -49,7 +49,7 @@ Edges: TypeAlias = Mapping[Edge, EdgeCause]
 
 
 class Constraint(NamedTuple):
-    """A constraint that requires one of two edges.  `reasons` justifies each edge, and `said` introduces a case split.
+    """A constraint that requires one of two edges.  `format_steps` justifies each edge, and `said` introduces a case split.
 
     A constraint may also have a single edge.  If `given` is set, that edge is required only when a path joins the two events of `given`.
     """
@@ -69,7 +69,7 @@ class Branch(NamedTuple):
     cases: tuple[Branch, ...] = ()
 
 
-def refutation(commits: Commits, promise: Promise, numbers: Sequence[int]) -> Anomaly:
+def explain_refutation(commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> Anomaly:
     """Return the anomaly that explains why the transactions `numbers` cannot satisfy the level `promise`."""
     operations = commits.history.operations
     involved = [operations[number].id for number in numbers]
@@ -91,7 +91,7 @@ def refutation(commits: Commits, promise: Promise, numbers: Sequence[int]) -> An
 class ProofSearch:
     """A search for a proof, from the known edges and the constraints of some transactions."""
 
-    def __init__(self, commits: Commits, promise: Promise, numbers: Sequence[int]) -> None:
+    def __init__(self, commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> None:
         self._commits = commits
         self._promise = promise
         self._numbers = numbers
@@ -123,13 +123,16 @@ class ProofSearch:
         for number in self._numbers:
             begin, end = self._begin(number), self._end(number)
             if begin != end:
-                yield (begin, end), EdgeCause(FREE, Why(""))
+                yield (begin, end), EdgeCause(FREE, EdgeExplanation(""))
             for other in self._numbers if self._promise.real_time else ():
                 if completed[other] < invoked[number]:
-                    yield (self._end(other), begin), EdgeCause(REALTIME, Why(in_time(operations[other], operations[number], REALTIME)))
+                    yield (
+                        (self._end(other), begin),
+                        EdgeCause(REALTIME, EdgeExplanation(explain_time_edge(operations[other], operations[number], REALTIME))),
+                    )
             session = commits.sessions[number]
             if session in last and self._promise.sessions:
-                before = Why(in_time(operations[last[session]], operations[number], PROCESS))
+                before = EdgeExplanation(explain_time_edge(operations[last[session]], operations[number], PROCESS))
                 yield (self._end(last[session]), begin), EdgeCause(PROCESS, before)
             last[session] = number
             for _key, writer in commits.reads[number]:
@@ -149,7 +152,7 @@ class ProofSearch:
         for reader in self._numbers:
             for key, writer in dict.fromkeys(self._commits.reads[reader]):
                 for other in writers.get(key, ()):
-                    if other not in (reader, writer) and (writer == BEGINNING or writer in self._numbers):
+                    if other not in (reader, writer) and (writer == INITIAL_WRITER or writer in self._numbers):
                         yield self._read_constraint(key, writer, reader, other)
         for key, row in writers.items() if self._promise.snapshots else ():
             for one, other in combinations(row, 2):
@@ -164,7 +167,7 @@ class ProofSearch:
         for reader in self._numbers:
             for key, writer in dict.fromkeys(self._commits.reads[reader]):
                 updates = reader in writers.get(key, ())
-                if (updates or not self._promise.updates) and (writer == BEGINNING or writer in self._numbers):
+                if (updates or not self._promise.updates) and (writer == INITIAL_WRITER or writer in self._numbers):
                     for other in writers.get(key, ()):
                         if other not in (reader, writer):
                             yield from self._visible_writer_constraints(key, writer, reader, other, updates=updates)
@@ -172,45 +175,57 @@ class ProofSearch:
             for one, other in combinations(row, 2):
                 edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
                 names = self._name(one), self._name(other)
-                reasons = tuple(EdgeCause(WW, Why(f"{a} wrote {shown(key)} before {b} did", shown(key))) for a, b in (names, names[::-1]))
-                yield Constraint(edges, reasons, f"{names[0]} and {names[1]} both wrote {shown(key)}, one before the other:")
+                reasons = tuple(
+                    EdgeCause(WW, EdgeExplanation(f"{a} wrote {format_txn_value(key)} before {b} did", format_txn_value(key)))
+                    for a, b in (names, names[::-1])
+                )
+                yield Constraint(edges, reasons, f"{names[0]} and {names[1]} both wrote {format_txn_value(key)}, one before the other:")
 
     def _visible_writer_constraints(self, key: Value, writer: int, reader: int, other: int, *, updates: bool) -> Iterator[Constraint]:
         """Yield the constraints on `other`, a second writer of the key that `reader` read from `writer`."""
-        name, what = self._name, shown(key)
+        name, what = self._name, format_txn_value(key)
         after = ((self._begin(reader), self._end(other)),)
-        if writer == BEGINNING:
+        if writer == INITIAL_WRITER:
             said = f"{name(reader)} read {what} as it was in the beginning, so {name(reader)} came before {name(other)}, which wrote it"
-            yield Constraint(after, (EdgeCause(RW, Why(said, what)),), given=None if updates else (self._end(other), self._begin(reader)))
+            yield Constraint(
+                after, (EdgeCause(RW, EdgeExplanation(said, what)),), given=None if updates else (self._end(other), self._begin(reader))
+            )
             return
         seen = f"{name(reader)} read {what} as {name(writer)} left it"
         before = f"{name(other)} wrote {what} before {name(writer)} did: {seen}, and had seen {name(other)}"
         first = self._end(other), self._begin(writer)
-        yield Constraint((first,), (EdgeCause(WW, Why(before, what)),), given=(self._end(other), self._begin(reader)))
+        yield Constraint((first,), (EdgeCause(WW, EdgeExplanation(before, what)),), given=(self._end(other), self._begin(reader)))
         if updates:
-            why = Why(f"{seen} and wrote it, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}", what)
+            why = EdgeExplanation(
+                f"{seen} and wrote it, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}", what
+            )
             yield Constraint(after, (EdgeCause(RW, why),), given=(self._end(writer), self._begin(other)))
 
     def _read_constraint(self, key: Value, writer: int, reader: int, other: int) -> Constraint:
-        name, what = self._name, shown(key)
+        name, what = self._name, format_txn_value(key)
         later = self._begin(reader), self._end(other)
-        if writer == BEGINNING:
+        if writer == INITIAL_WRITER:
             found = f"{name(reader)} read {what} as it was in the beginning"
-            why = Why(f"{found}, so {name(reader)} came before {name(other)}, which wrote it", what)
+            why = EdgeExplanation(f"{found}, so {name(reader)} came before {name(other)}, which wrote it", what)
             return Constraint((later,), (EdgeCause(RW, why),))
         seen = f"{name(reader)} read {what} as {name(writer)} left it"
         after = f"{seen}, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}"
         before = f"{name(other)} wrote {what} before {name(writer)} did: it came before {name(reader)}, and {seen}"
-        reasons = EdgeCause(RW, Why(after, what)), EdgeCause(WW, Why(before, what))
+        reasons = EdgeCause(RW, EdgeExplanation(after, what)), EdgeCause(WW, EdgeExplanation(before, what))
         said = f"{seen}, so {name(other)}, which wrote it too, came after {name(reader)} or before {name(writer)}:"
         return Constraint((later, (self._end(other), self._begin(writer))), reasons, said)
 
     def _write_constraint(self, key: Value, one: int, other: int) -> Constraint:
         first, second = self._name(one), self._name(other)
-        what = shown(key)
+        what = format_txn_value(key)
         edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
         reasons = tuple(
-            EdgeCause(WW, Why(f"{early} committed before {late} began: both wrote {what}, and {early} began before {late} committed", what))
+            EdgeCause(
+                WW,
+                EdgeExplanation(
+                    f"{early} committed before {late} began: both wrote {what}, and {early} began before {late} committed", what
+                ),
+            )
             for early, late in ((first, second), (second, first))
         )
         return Constraint(edges, reasons, f"{first} and {second} both wrote {what}, so one committed before the other began:")
@@ -230,7 +245,7 @@ class ProofSearch:
                 continue
             cases = []
             for edge, reason in zip(pair.edges, pair.reasons, strict=True):
-                supposed = Why(f"{self._name(edge[0][0])} came before {self._name(edge[1][0])}, as supposed")
+                supposed = EdgeExplanation(f"{self._name(edge[0][0])} came before {self._name(edge[1][0])}, as supposed")
                 case = self._prove({**known.edges, edge: EdgeCause(reason.kind, supposed)}, deep - 1)
                 if case is None:
                     break
@@ -306,7 +321,7 @@ class Closure:
 class ProofFormatter:
     """A formatter that turns a proof into lines of text."""
 
-    def __init__(self, commits: Commits) -> None:
+    def __init__(self, commits: CommitIndex) -> None:
         self._operations = commits.history.operations
         self._name = commits.history.name
         self.witnesses: dict[int, None] = {}
@@ -321,8 +336,8 @@ class ProofFormatter:
         needed = _premises(branch)
         here = [edge for edge, reason in needed.items() if branch.edges.get(edge) is reason and edge not in printed]
         if branch.pair is None:
-            return reasons([*self._steps({edge: needed[edge] for edge in here}), *self.steps(branch)])
-        found = reasons(self._steps({edge: needed[edge] for edge in here}))
+            return format_steps([*self._steps({edge: needed[edge] for edge in here}), *self.steps(branch)])
+        found = format_steps(self._steps({edge: needed[edge] for edge in here}))
         found.append(branch.pair.said)
         for (source, target), case in zip(branch.pair.edges, branch.cases, strict=True):
             found.append(f"Suppose that {self._name(source[0])} came before {self._name(target[0])}:")

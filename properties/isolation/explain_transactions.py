@@ -14,7 +14,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from .._support.time_format import Places
 from ..history import FAIL, INFO, OK, Operation, Value, render
 
-__all__ = ["READ", "Places", "deeds", "in_history", "introduced", "legend", "mentioned", "named", "shown"]
+__all__ = [
+    "READ",
+    "Places",
+    "add_txn_positions",
+    "deeds",
+    "format_legend",
+    "format_legend_line",
+    "format_txn_name",
+    "format_txn_value",
+    "in_history",
+]
 
 READ = "r"
 
@@ -42,7 +52,7 @@ def in_history(operations: Sequence[Operation]) -> list[str]:
     return [f"event {operation.invoked}" for operation in operations]
 
 
-def shown(value: Value, *items: Value) -> str:
+def format_txn_value(value: Value, *items: Value) -> str:
     """Format a value for a sentence.  Shorten a long list to the part that contains `items`, or else to its end."""
     if isinstance(value, str) and len(value) <= LONGEST and WORD.fullmatch(value):
         return value
@@ -51,7 +61,7 @@ def shown(value: Value, *items: Value) -> str:
     places = [value.index(item) for item in items if item in value]
     stop = max(max(places, default=len(value) - 1) + 1, min(SHOWN, len(value)))
     start = max(min(*places, stop - SHOWN) if places else stop - SHOWN, 0)
-    kept = [shown(item) for item in value[start:stop]]
+    kept = [format_txn_value(item) for item in value[start:stop]]
     if len(kept) > 2 * SHOWN:
         kept = [*kept[:SHOWN], "...", *kept[-SHOWN:]]
     return f"[{' '.join([*['...'] * (start > 0), *kept, *['...'] * (stop < len(value))])}]"
@@ -70,20 +80,20 @@ def deeds(operation: Operation) -> list[str]:
             return []
         function, key, value = part
         if function == READ:
-            found.append(f"read {shown(key)} = {shown(value)}" if known else f"read {shown(key)}")
+            found.append(f"read {format_txn_value(key)} = {format_txn_value(value)}" if known else f"read {format_txn_value(key)}")
         elif function in WRITES:
-            found.append(f"{WRITES[function]} {shown(value)} to {shown(key)}")
+            found.append(f"{WRITES[function]} {format_txn_value(value)} to {format_txn_value(key)}")
         else:
-            found.append(f"{function} {shown(key)} {shown(value)}")
+            found.append(f"{function} {format_txn_value(key)} {format_txn_value(value)}")
     return found
 
 
-def named(operation: Operation, place: str) -> str:
+def format_txn_name(operation: Operation, place: str) -> str:
     """Return a transaction's name with its process and position, such as `T7 (process 1, line 12)`."""
     return f"T{operation.id} ({operation.who}, {place})"
 
 
-def mentioned(lines: Iterable[str], places: Mapping[int, str]) -> list[str]:
+def add_txn_positions(lines: Iterable[str], places: Mapping[int, str]) -> list[str]:
     """Add the position after the first mention of each transaction in `places`, as in `T9 (line 12)`."""
     left = {f"T{identity}": place for identity, place in places.items()}
 
@@ -94,12 +104,12 @@ def mentioned(lines: Iterable[str], places: Mapping[int, str]) -> list[str]:
     return [NAME.sub(add_place, line) for line in lines]
 
 
-def legend(chosen: Sequence[Operation], places: Iterable[str]) -> list[str]:
+def format_legend(chosen: Sequence[Operation], places: Iterable[str]) -> list[str]:
     """Return one legend line for each transaction in `chosen`.  `places` gives their positions."""
-    return [introduced(named(one, place), one, deeds(one)) for one, place in zip(chosen, places, strict=True)]
+    return [format_legend_line(format_txn_name(one, place), one, deeds(one)) for one, place in zip(chosen, places, strict=True)]
 
 
-def introduced(name: str, operation: Operation, did: Sequence[str]) -> str:
+def format_legend_line(name: str, operation: Operation, did: Sequence[str]) -> str:
     """Return a legend line such as `T7 (process 1, line 12): append 3 to x, read y = [1 2] -> ok`."""
     error = operation.error or ""
     why = f" ({error if len(error) <= LONGEST else f'{error[:LONGEST]}...'})" if error else ""

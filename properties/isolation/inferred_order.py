@@ -25,13 +25,13 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..history import Value
-from .anomalies import Why
-from .arbitration import BEGINNING
+from .anomalies import EdgeExplanation
+from .arbitration import INITIAL_WRITER
 from .dependencies import KIND, RW, SHIFT, WW
-from .explain_transactions import shown
+from .explain_transactions import format_txn_value
 from .transactions import Transactions
 
-__all__ = ["Forced", "at_least_single"]
+__all__ = ["ForcedEdges", "at_least_single"]
 
 EFFORT = 1_000_000
 """The maximum number of transaction pairs to examine."""
@@ -51,7 +51,7 @@ class Inference(NamedTuple):
     reader: int
 
 
-class Forced:
+class ForcedEdges:
     """The forced edges of a history.  The constructor adds them to the history's dependency graph.
 
     `reasons` maps (source, target, kind) to the cause of each edge.
@@ -80,34 +80,34 @@ class Forced:
             while self._fresh:
                 self._infer_from_rw(*self._fresh.pop())
 
-    def why(self, source: int, target: int, kind: int) -> Why | None:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation | None:
         """Return the explanation of a forced edge, or None if the edge is not forced."""
         reason = self.reasons.get((source, target, kind))
         if reason is None:
             return None
-        one, other, key = self._history.name(source), self._history.name(target), shown(reason.key)
+        one, other, key = self._history.name(source), self._history.name(target), format_txn_value(reason.key)
         if reason.rule == "overwritten":
             forced = self.why(source, target, RW)
             if forced is not None:
                 return forced._replace(said=f"{forced.said}, and wrote {key} first", key=key)
             missed = self._history.why(source, target, RW)
-            return Why(f"{one} wrote {key} before {other} did: {missed.said}", key, missed.witnesses)
+            return EdgeExplanation(f"{one} wrote {key} before {other} did: {missed.said}", key, missed.witnesses)
         witness, shows = self._history.name(reason.reader), (self._history.operations[reason.reader].id,)
         if reason.rule == "seen":
             said = f"{one} wrote {key} before {other} did: {witness} saw {one}, and read {key} as {other} left it"
-            return Why(said, key, shows)
+            return EdgeExplanation(said, key, shows)
         before = self.why(reason.reader, target, WW)
         assert before is not None, "this edge was put down after that one"
         said = f"{one} read {key} as {witness} left it, so {one} came before {other} as well"
-        return Why(f"{before.said}; {said}", key, tuple(dict.fromkeys((*shows, *before.witnesses))))
+        return EdgeExplanation(f"{before.said}; {said}", key, tuple(dict.fromkeys((*shows, *before.witnesses))))
 
     def _infer_from_reads(self, reader: int, reads: list[tuple[Value, int]]) -> None:
         """Apply the rule that a reader sees all writes of every transaction that it read from."""
-        seen = dict.fromkeys(writer for _key, writer in reads if writer != BEGINNING)
+        seen = dict.fromkeys(writer for _key, writer in reads if writer != INITIAL_WRITER)
         if len(seen) < 2:
             return
         for key, writer in reads:
-            for other in seen if writer != BEGINNING else ():
+            for other in seen if writer != INITIAL_WRITER else ():
                 self._effort -= 1
                 if other != writer and key in self._writes[other]:
                     self._order_writes(other, writer, Inference("seen", key, reader))

@@ -34,7 +34,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 
-__all__ = ["ANOMALIES", "LEVELS", "implied", "ruled_out", "strongest", "weakest"]
+__all__ = ["ANOMALIES", "LEVELS", "implied_anomalies", "ruled_out", "strongest", "weakest"]
 
 LEVELS: Mapping[str, tuple[str, ...]] = {
     "strict-serializable": ("strong-session-serializable", "strong-snapshot-isolation"),
@@ -81,7 +81,8 @@ FORBIDDEN: Mapping[str, tuple[str, ...]] = {
     "strong-snapshot-isolation": ("G-nonadjacent-realtime",),
     "strict-serializable": ("G2-item-realtime",),
 }
-"""The anomalies that each level forbids in addition to those of weaker levels.  `implied` gives the implications between anomalies."""
+"""The anomalies that each level forbids in addition to those of weaker levels.  `implied_anomalies` gives the implications between
+anomalies."""
 
 CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 
@@ -131,7 +132,7 @@ def _directly_implied(anomaly: str) -> list[str]:
     return [*WEAKER.get(anomaly, ())]
 
 
-def implied(anomalies: Iterable[str]) -> frozenset[str]:
+def implied_anomalies(anomalies: Iterable[str]) -> frozenset[str]:
     """Return `anomalies` together with all anomalies that they imply.
 
     A process is single-threaded, so process order is part of real-time order.  `G0` therefore implies `G0-process`, which implies
@@ -145,7 +146,7 @@ def implied(anomalies: Iterable[str]) -> frozenset[str]:
 
 def ruled_out(anomalies: Iterable[str]) -> tuple[str, ...]:
     """Return the levels that `anomalies` rule out, strongest first."""
-    present = implied(anomalies)
+    present = implied_anomalies(anomalies)
     return tuple(level for level in LEVELS if not present.isdisjoint(_forbidden(level)))
 
 

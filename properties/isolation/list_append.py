@@ -27,13 +27,13 @@ from typing import Any
 
 from ..history import OK, Operation, Value
 from ..specification import SpecificationError
-from .anomalies import Why
-from .arbitration import BEGINNING
+from .anomalies import EdgeExplanation
+from .arbitration import INITIAL_WRITER
 from .dependencies import RW, SHIFT, WR, WW
-from .explain_transactions import READ, shown
+from .explain_transactions import READ, format_txn_value
 from .transactions import Transactions, Unread
 
-__all__ = ["Lists", "of_others"]
+__all__ = ["ListAppendHistory", "strip_own_appends"]
 
 APPEND = "append"
 
@@ -58,7 +58,7 @@ class ListKey:
         self.row: list[int | None] = []  # the writer of each element of `order`
 
 
-class Lists(Transactions):
+class ListAppendHistory(Transactions):
     """A parsed list-append history with its dependency graph.
 
     Raises:
@@ -175,7 +175,7 @@ class Lists(Transactions):
                 known = None if known is None else (*known, value)
                 continue
             read: List = value or ()
-            others = of_others(read, own) if own else read
+            others = strip_own_appends(read, own) if own else read
             ends = read == others + own
             if (known is None and own and not ends) or (known is not None and read != known):
                 made: Value = known if known is not None else own if len(own) > 1 else own[0]
@@ -332,8 +332,8 @@ class Lists(Transactions):
             if function == APPEND:
                 own[key] = (*mine, value)
             elif not (early and mine):
-                others = of_others(value or (), mine)
-                writer = self.logs[key].appenders.get(others[-1]) if others else BEGINNING
+                others = strip_own_appends(value or (), mine)
+                writer = self.logs[key].appenders.get(others[-1]) if others else INITIAL_WRITER
                 if writer is not None and writer != number and writer not in self.aborted:
                     found.append((key, writer))
         return found
@@ -348,16 +348,16 @@ class Lists(Transactions):
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def why(self, source: int, target: int, kind: int) -> Why:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`, citing the read that proves it."""
         found = min(self._reasons(source, target, kind), key=itemgetter(0), default=None)
-        return Why(f"{self.name(source)} came before {self.name(target)}") if found is None else found[1]
+        return EdgeExplanation(f"{self.name(source)} came before {self.name(target)}") if found is None else found[1]
 
-    def _reasons(self, source: int, target: int, kind: int) -> Iterator[tuple[int, Why]]:
+    def _reasons(self, source: int, target: int, kind: int) -> Iterator[tuple[int, EdgeExplanation]]:
         """Yield each explanation of an edge, with the distance between the list elements involved."""
         one, other = self.name(source), self.name(target)
         for key in dict.fromkeys(self._keys(source)):
-            log, name = self.logs[key], shown(key)
+            log, name = self.logs[key], format_txn_value(key)
             place = {item: number for number, item in enumerate(log.order[: log.cut])}
             written = [item for item, number in log.appenders.items() if number == target]
             later = {place.get(item, log.cut): item for item in reversed(written)}
@@ -365,22 +365,27 @@ class Lists(Transactions):
                 for value in self._reads_by(log, target):
                     for distance, item in enumerate(reversed(value)):
                         if log.appenders.get(item) == source:
-                            said = f"{one} appended {shown(item)} to {name} before {self._describe_read(target, key, value, item)}"
-                            yield distance, Why(said, name)
+                            said = (
+                                f"{one} appended {format_txn_value(item)} to {name} before {self._describe_read(target, key, value, item)}"
+                            )
+                            yield distance, EdgeExplanation(said, name)
                             break
             elif kind == WW:
                 before = [(place[item], item) for item, number in log.appenders.items() if number == source and item in place]
                 pairs = [(b[0] - a[0], a[1], b[1]) for a in before for b in later.items() if a[0] < b[0]]
                 for distance, item, added in sorted(pairs, key=itemgetter(0))[:1]:
                     witness, seen = self._witness(key, log, item, added)
-                    said = f"{one} appended {shown(item)} to {name} before {other} appended {shown(added)}: {seen}"
-                    yield distance, Why(said, name, (self.operations[witness].id,))
+                    said = f"{one} appended {format_txn_value(item)} to {name} before {other} appended {format_txn_value(added)}: {seen}"
+                    yield distance, EdgeExplanation(said, name, (self.operations[witness].id,))
             else:
                 for value in self._reads_by(log, source):
                     for end, added in later.items():
                         if end >= len(value):
-                            said = f"{self._describe_read(source, key, value)}, so {one} came before {other}, which appended {shown(added)}"
-                            yield end - len(value), Why(said, name)
+                            said = (
+                                f"{self._describe_read(source, key, value)}, so {one} came before "
+                                f"{other}, which appended {format_txn_value(added)}"
+                            )
+                            yield end - len(value), EdgeExplanation(said, name)
 
     def _witness(self, key: Value, log: ListKey, item: Value, added: Value) -> tuple[int, str]:
         """Return the reader that proves that `item` precedes `added`, and a description of its read.
@@ -397,7 +402,7 @@ class Lists(Transactions):
         told: Any = self.operations[writer].result
         own = any(part[0] == READ and part[1] == key and added in (part[2] or ()) for part in told or ())
         who = f"only {self.name(writer)}" if own else "nobody"
-        return reader, f"{self._describe_read(reader, key, value, item)}, and {who} read {shown(added)}"
+        return reader, f"{self._describe_read(reader, key, value, item)}, and {who} read {format_txn_value(added)}"
 
     def _describe_read(self, number: int, key: Value, value: List, *items: Value) -> str:
         """Describe a read as `T9 read x = [3 4]`, including the reader's own appends.  Keep `items` visible if the list is shortened."""
@@ -406,7 +411,7 @@ class Lists(Transactions):
         reads = (part[2] for part in told if part[0] == READ and part[1] == key)
         size = len(value)
         whole = next((one for one in reads if (one or ())[:size] == value and all(item in own for item in (one or ())[size:])), value)
-        return f"{self.name(number)} read {shown(key)} = {shown(whole, *items)}"
+        return f"{self.name(number)} read {format_txn_value(key)} = {format_txn_value(whole, *items)}"
 
     def _keys(self, number: int) -> Iterator[Value]:
         asked: Any = self.operations[number].argument
@@ -416,7 +421,7 @@ class Lists(Transactions):
         return (value for reader, value in zip(log.readers, log.values, strict=True) if reader == number)
 
 
-def of_others(read: List, own: List) -> List:
+def strip_own_appends(read: List, own: List) -> List:
     """Return `read` without the reader's `own` appends, if those form an ordered suffix.
 
     If an own append occurs earlier in the list, the database did not buffer it, and `read` is returned unchanged.

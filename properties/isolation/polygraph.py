@@ -30,7 +30,7 @@ from collections.abc import Sequence as Row
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from .topological_order import Sequence
+from .topological_order import TopologicalOrder
 
 __all__ = ["NOBODY", "Polygraph", "Version"]
 
@@ -86,7 +86,7 @@ class Polygraph:
     """A solver over events with known `successors`, estimated times (`hints`) and the `versions` of all keys."""
 
     def __init__(self, successors: list[list[int]], hints: Row[int], versions: Row[Version]) -> None:
-        self.order = Sequence(successors, hints)
+        self.order = TopologicalOrder(successors, hints)
         self.proof = Proof(self.order.circle)
         """The proof that no order exists, after `solve` returns False."""
         self._hints = hints

@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from .._support.batch_monitor import Collecting
+from .._support.batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..specification import SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .analysis import WORKLOADS, Analysis, analyse
-from .anomalies import meaning
+from .anomalies import describe_anomaly_kind
 from .explain_cycle import explained
-from .explain_transactions import Places, in_history, named
+from .explain_transactions import Places, format_txn_name, in_history
 from .levels import LEVELS, ruled_out, weakest
 
 __all__ = ["Isolation"]
@@ -87,7 +87,7 @@ class Isolation:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return Collecting(self, growth=2, for_good=_is_final)
+        return BatchMonitor(self, growth=2, for_good=_is_final)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the isolation level.
@@ -133,7 +133,7 @@ class Isolation:
 
     def _ambiguity_reason(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
         writers = [one for one in operations if one.id in analysis.writers]
-        names = map(named, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
+        names = map(format_txn_name, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
         return f"{analysis.ambiguous} (written by {' and '.join(names)})"
 
     def _invalid(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
@@ -151,7 +151,7 @@ class Isolation:
         if analysis.unasked:
             lines.append(f"Not checked, to save time: {', '.join(analysis.unasked)}.")
         evidence = Evidence(decisive.kind, tuple(lines), decisive.operations)
-        reason = f"{decisive.kind}: {meaning(decisive.kind)}"
+        reason = f"{decisive.kind}: {describe_anomaly_kind(decisive.kind)}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
 

@@ -29,14 +29,14 @@ from typing import Any
 
 from ..history import OK, Operation, Value
 from ..specification import SpecificationError
-from .anomalies import Anomaly, Why
-from .arbitration import BEGINNING, path
+from .anomalies import Anomaly, EdgeExplanation
+from .arbitration import INITIAL_WRITER, find_shortest_path
 from .dependencies import NEVER, RW, WR, WW
-from .explain_transactions import READ, shown
+from .explain_transactions import READ, format_txn_value
 from .scc import strong_components
 from .transactions import Transactions, Unread
 
-__all__ = ["Registers"]
+__all__ = ["RegisterHistory"]
 
 WRITE = "w"
 
@@ -61,7 +61,7 @@ class RegisterKey:
         self.after: list[tuple[Value, Value]] = []  # pairs of versions that the assumptions order
 
 
-class Registers(Transactions):
+class RegisterHistory(Transactions):
     """A parsed rw-register history with its dependency graph.
 
     Raises:
@@ -269,12 +269,12 @@ class Registers(Transactions):
         """Report `cyclic-versions` for `versions`, each of which would have to precede the next."""
         if not self.findings.wants("cyclic-versions"):
             return
-        name = shown(key)
+        name = format_txn_value(key)
         lines: list[str] = []
         told: list[int] = []
         for one, other in zip(versions, [*versions[1:], versions[0]], strict=True):
             because, shows = self._explain_order(name, log, one, other)
-            lines.append(f"{name} = {shown(one)} before {name} = {shown(other)}: {because}")
+            lines.append(f"{name} = {format_txn_value(one)} before {name} = {format_txn_value(other)}: {because}")
             told += shows
         lines.append(f"So the assumptions about keys put these versions of {name} in a cycle.")
         writers = tuple(dict.fromkeys(self.operations[log.writers[version]].id for version in versions if version in log.writers))
@@ -314,36 +314,43 @@ class Registers(Transactions):
             if function == WRITE:
                 own.setdefault(key, set()).add(value)
             elif value not in own.get(key, ()) and not (early and key in own):
-                writer = BEGINNING if value is None else self.logs[key].writers.get(value)
+                writer = INITIAL_WRITER if value is None else self.logs[key].writers.get(value)
                 if writer is not None and writer != number and writer not in self.aborted:
                     found.append((key, writer))
         return found
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def why(self, source: int, target: int, kind: int) -> Why:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`, including the version order on which it relies."""
-        return next(self._reasons(source, target, kind), Why(f"{self.name(source)} came before {self.name(target)}"))
+        return next(self._reasons(source, target, kind), EdgeExplanation(f"{self.name(source)} came before {self.name(target)}"))
 
-    def _reasons(self, source: int, target: int, kind: int) -> Iterator[Why]:
+    def _reasons(self, source: int, target: int, kind: int) -> Iterator[EdgeExplanation]:
         one, other = self.name(source), self.name(target)
         for key in dict.fromkeys(self._keys(source)):
-            log, name = self.logs[key], shown(key)
+            log, name = self.logs[key], format_txn_value(key)
             new = log.finals.get(target)
             if kind == WR:
                 for reader, value in log.reads:
                     if reader == target and log.writers.get(value) == source:
-                        yield Why(f"{one} wrote {shown(value)} to {name} before {other} read {name} = {shown(value)}", name)
+                        yield EdgeExplanation(
+                            f"{one} wrote {format_txn_value(value)} to {name} before {other} read {name} = {format_txn_value(value)}", name
+                        )
             elif kind == WW and source in log.finals and (log.finals[source], new) in log.after:
                 old = log.finals[source]
                 because, shows = self._explain_order(name, log, old, new)
-                yield Why(f"{one} wrote {shown(old)} to {name} before {other} wrote {shown(new)}: {because}", name, shows)
+                yield EdgeExplanation(
+                    f"{one} wrote {format_txn_value(old)} to {name} before {other} wrote {format_txn_value(new)}: {because}", name, shows
+                )
             elif kind == RW:
                 for reader, value in log.reads:
                     if reader == source and target in log.finals and new in log.following.get(value, ()):
                         because, shows = self._explain_order(name, log, value, new)
-                        said = f"{one} read {name} = {shown(value)}, so {one} came before {other}, which wrote {shown(new)}"
-                        yield Why(f"{said}: {because}" if value is not None else said, name, shows)
+                        said = (
+                            f"{one} read {name} = {format_txn_value(value)}, so "
+                            f"{one} came before {other}, which wrote {format_txn_value(new)}"
+                        )
+                        yield EdgeExplanation(f"{said}: {because}" if value is not None else said, name, shows)
 
     def _explain_order(self, name: str, log: RegisterKey, one: Value, other: Value) -> tuple[str, tuple[int, ...]]:
         """Return why version `one` precedes `other`, and the ids of the transactions that prove it."""
@@ -351,7 +358,9 @@ class Registers(Transactions):
             return "every key begins as None", ()
         updating = next((number for number, read in log.updates if read == one and log.finals[number] == other), None)
         if updating is not None:
-            return f"{self.name(updating)} read {name} = {shown(one)} before it wrote {shown(other)}", (self.operations[updating].id,)
+            return f"{self.name(updating)} read {name} = {format_txn_value(one)} before it wrote {format_txn_value(other)}", (
+                self.operations[updating].id,
+            )
         spans = self._spans(log)
         invoked, completed = self.dependencies.invoked, self.dependencies.completed
         last = [number for number, _begins, ends in spans if ends == one]
@@ -361,10 +370,10 @@ class Registers(Transactions):
             return "as keys are assumed to be", ()
         old, new = (within or pairs)[0]
         shows = (self.operations[old].id, self.operations[new].id)
-        first, then = f"{name} was {shown(one)} in {self.name(old)}", self.name(new)
+        first, then = f"{name} was {format_txn_value(one)} in {self.name(old)}", self.name(new)
         if within:
-            return f"{first} and then {shown(other)} in {then}, both of {self.operations[new].who}", shows
-        return f"{first}, which ended before {then} began, where it was {shown(other)}", shows
+            return f"{first} and then {format_txn_value(other)} in {then}, both of {self.operations[new].who}", shows
+        return f"{first}, which ended before {then} began, where it was {format_txn_value(other)}", shows
 
     def _keys(self, number: int) -> Iterator[Value]:
         asked: Any = self.operations[number].argument
@@ -379,4 +388,4 @@ def _shortest_cycle(successors: list[list[int]], component: list[int]) -> list[i
         for other in successors[node]:
             if other in inside:
                 predecessors[other].append(node)
-    return min((path(predecessors, first, last) for last in predecessors[first]), key=len)
+    return min((find_shortest_path(predecessors, first, last) for last in predecessors[first]), key=len)

@@ -29,7 +29,7 @@ from typing import TypeAlias
 
 from ..history import Value
 from .dependencies import NEVER
-from .rw_register import Registers
+from .rw_register import RegisterHistory
 
 __all__ = ["serial_order"]
 
@@ -47,7 +47,7 @@ Pair: TypeAlias = tuple[int, int]
 """A transaction and another transaction that must precede it."""
 
 
-def serial_order(history: Registers) -> list[int] | None:
+def serial_order(history: RegisterHistory) -> list[int] | None:
     """Return the committed transactions in an order that explains every read and respects real time, or None if none was found.
 
     `history` must have no anomalies so far, such as internal, garbage, aborted or intermediate reads.  A transaction of unknown outcome is
@@ -56,7 +56,7 @@ def serial_order(history: Registers) -> list[int] | None:
     return _SerialSearch(history).order() if _sessions_follow_real_time(history) else None
 
 
-def _sessions_follow_real_time(history: Registers) -> bool:
+def _sessions_follow_real_time(history: RegisterHistory) -> bool:
     """Return True if process order is part of real-time order.
 
     That holds if each process runs one transaction at a time and stops after an unknown outcome.
@@ -72,7 +72,7 @@ def _sessions_follow_real_time(history: Registers) -> bool:
 class _SerialSearch:
     """The state of the search.  Versions are numbered, with the initial versions first.  A *turn* handles one completion."""
 
-    def __init__(self, history: Registers) -> None:
+    def __init__(self, history: RegisterHistory) -> None:
         count = len(history.operations)
         self.invoked: Sequence[int] = history.dependencies.invoked
         self.completed: Sequence[int] = history.dependencies.completed

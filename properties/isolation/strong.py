@@ -23,11 +23,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from .anomalies import Anomaly
-from .commit_order import Promise, Schedule
-from .explain_proof import refutation
+from .commit_order import CommitOrderSearch, LevelSpec
+from .explain_proof import explain_refutation
 from .levels import ruled_out
-from .visibility import Sights
-from .weak import Commits
+from .visibility import VisibilitySearch
+from .weak import CommitIndex
 
 __all__ = ["strong_anomalies"]
 
@@ -35,19 +35,19 @@ SHRINK_BUDGET = 100_000
 """The budget for shrinking a refuted set, as the total number of transactions over all attempts."""
 
 SERIAL = (
-    Promise("strict-serializable", "G2-item-realtime", sessions=True, real_time=True),
-    Promise("strong-session-serializable", "G2-item-process", sessions=True),
-    Promise("serializable", "G2-item"),
+    LevelSpec("strict-serializable", "G2-item-realtime", sessions=True, real_time=True),
+    LevelSpec("strong-session-serializable", "G2-item-process", sessions=True),
+    LevelSpec("serializable", "G2-item"),
 )
 SNAPSHOTS = (
-    Promise("strong-snapshot-isolation", "G-nonadjacent-realtime", snapshots=True, sessions=True, real_time=True),
-    Promise("strong-session-snapshot-isolation", "G-nonadjacent-process", snapshots=True, sessions=True),
-    Promise("snapshot-isolation", "G-nonadjacent", snapshots=True),
+    LevelSpec("strong-snapshot-isolation", "G-nonadjacent-realtime", snapshots=True, sessions=True, real_time=True),
+    LevelSpec("strong-session-snapshot-isolation", "G-nonadjacent-process", snapshots=True, sessions=True),
+    LevelSpec("snapshot-isolation", "G-nonadjacent", snapshots=True),
 )
 PARTIAL_ORDERS = (
-    Promise("parallel-snapshot-isolation", "G-single-process", sessions=True, order=False),
-    Promise("consistent-view", "G-single", order=False),
-    Promise("cursor-stability", "lost-update", order=False, updates=True),
+    LevelSpec("parallel-snapshot-isolation", "G-single-process", sessions=True, order=False),
+    LevelSpec("consistent-view", "G-single", order=False),
+    LevelSpec("cursor-stability", "lost-update", order=False, updates=True),
 )
 
 ROWS_NEEDED = {
@@ -70,7 +70,7 @@ equals serializability.
 
 
 def strong_anomalies(
-    commits: Commits, out: Collection[str], asked: str | None, *, serial: bool
+    commits: CommitIndex, out: Collection[str], asked: str | None, *, serial: bool
 ) -> tuple[list[Anomaly], list[str], list[str]]:
     """Decide the levels that are not in `out`.  Return the anomalies, the undecided levels and the unchecked levels.
 
@@ -103,7 +103,7 @@ def strong_anomalies(
         if refuted is not None:
             broken = _failed_searches(commits, _shrink(refuted), out)
             kinds += [search.promise.kind for search in broken]
-            anomalies += [refutation(commits, search.promise, _shrink(search)) for search in broken]
+            anomalies += [explain_refutation(commits, search.promise, _shrink(search)) for search in broken]
     for levels in (undecided, unasked):
         if "serializable" in levels:
             levels.append("repeatable-read")
@@ -111,13 +111,13 @@ def strong_anomalies(
     return anomalies, [level for level in undecided if level not in known], [level for level in unasked if level not in known]
 
 
-def _make_search(commits: Commits, promise: Promise, numbers: Sequence[int]) -> Schedule | Sights:
-    return (Schedule if promise.order else Sights)(commits, promise, numbers)
+def _make_search(commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> CommitOrderSearch | VisibilitySearch:
+    return (CommitOrderSearch if promise.order else VisibilitySearch)(commits, promise, numbers)
 
 
-def _failed_searches(commits: Commits, numbers: Sequence[int], out: Collection[str]) -> list[Schedule | Sights]:
+def _failed_searches(commits: CommitIndex, numbers: Sequence[int], out: Collection[str]) -> list[CommitOrderSearch | VisibilitySearch]:
     """Return a failed search for each level that the transactions `numbers` rule out, weakest first.  Skip implied levels."""
-    found: list[Schedule | Sights] = []
+    found: list[CommitOrderSearch | VisibilitySearch] = []
     for promise in (*reversed(PARTIAL_ORDERS), *reversed(SNAPSHOTS), *reversed(SERIAL)):
         if promise.level not in out and promise.level not in ruled_out(search.promise.kind for search in found):
             search = _make_search(commits, promise, numbers)
@@ -126,7 +126,7 @@ def _failed_searches(commits: Commits, numbers: Sequence[int], out: Collection[s
     return found
 
 
-def _shrink(search: Schedule | Sights) -> Sequence[int]:
+def _shrink(search: CommitOrderSearch | VisibilitySearch) -> Sequence[int]:
     """Shrink a failed search to a small set of transactions that still violates the level."""
     commits, promise = search.commits, search.promise
     numbers = search.involved()

@@ -13,21 +13,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from ..history import Value
-from .anomalies import Why
-from .arbitration import BEGINNING
+from .anomalies import EdgeExplanation
+from .arbitration import INITIAL_WRITER
 from .dependencies import KIND, SHIFT, WW
 from .transactions import Transactions
 
-__all__ = ["Excerpt"]
+__all__ = ["Subhistory"]
 
 
-class Excerpt(Transactions):
+class Subhistory(Transactions):
     """A subhistory: the committed transactions in `numbers`, plus the transactions that they read from, without those writers' reads."""
 
     def __init__(self, whole: Transactions, numbers: Iterable[int]) -> None:
         chosen = {number for number in numbers if whole.committed(number)}
         seen = {number: whole.observed(number) if whole.operations[number].ok else [] for number in chosen}
-        self._numbers = sorted(chosen.union(writer for reads in seen.values() for _key, writer in reads if writer != BEGINNING))
+        self._numbers = sorted(chosen.union(writer for reads in seen.values() for _key, writer in reads if writer != INITIAL_WRITER))
         places = {number: place for place, number in enumerate(self._numbers)}
         super().__init__(whole.workload, whole.write, [whole.operations[number] for number in self._numbers])
         self.pending = {places[number] for number in self._numbers if number in whole.pending}
@@ -39,7 +39,7 @@ class Excerpt(Transactions):
                 if edge & KIND == WW and edge >> SHIFT in places:
                     self.dependencies.add(place, places[edge >> SHIFT], WW)
 
-    def why(self, source: int, target: int, kind: int) -> Why:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain an edge using the whole history."""
         return self._whole.why(self._numbers[source], self._numbers[target], kind)
 
@@ -53,4 +53,4 @@ class Excerpt(Transactions):
         if self._numbers[number] not in self._chosen:
             return []
         reads = self._whole.observed(self._numbers[number], early=early)
-        return [(key, self._places.get(writer, BEGINNING)) for key, writer in reads]
+        return [(key, self._places.get(writer, INITIAL_WRITER)) for key, writer in reads]

@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Sequence as Row
 from heapq import heapify, heappop, heappush
 
-__all__ = ["Sequence"]
+__all__ = ["TopologicalOrder"]
 
 
-class Sequence:
+class TopologicalOrder:
     """A dynamic topological order of events 0 to n - 1.  The initial order breaks ties by the lowest hint.
 
     If the initial graph is cyclic, `circle` holds a cycle and no method may be called.  `steps` counts the events examined.

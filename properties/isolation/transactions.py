@@ -17,9 +17,9 @@ from typing import Any
 
 from ..history import FAIL, OK, HistoryError, Operation, Value, render
 from ..specification import SpecificationError, UnknownFunctionError
-from .anomalies import Anomaly, Findings, Why
+from .anomalies import Anomaly, AnomalyCollector, EdgeExplanation
 from .dependencies import NEVER, Dependencies
-from .explain_transactions import READ, shown
+from .explain_transactions import READ, format_txn_value
 
 __all__ = ["AmbiguityError", "Transactions", "Unread"]
 
@@ -74,7 +74,7 @@ class Transactions(ABC):
                 end = self._record_outcome(number, operation)
             completed.append(NEVER if end is None else end)
         self.dependencies = Dependencies(invoked, completed)
-        self.findings = Findings()
+        self.findings = AnomalyCollector()
 
     def _record_outcome(self, number: int, operation: Operation) -> int | None:
         """Record a failed or unknown outcome.  Return the completion index, or None if the outcome is unknown."""
@@ -90,7 +90,7 @@ class Transactions(ABC):
         return False
 
     @abstractmethod
-    def why(self, source: int, target: int, kind: int) -> Why:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`."""
 
     @abstractmethod
@@ -126,7 +126,7 @@ class Transactions(ABC):
         """
         if self.findings.wants(kind):
             around = [values["item"]] if "item" in values else []
-            returned = {name: shown(value, *around) for name, value in values.items()}
+            returned = {name: format_txn_value(value, *around) for name, value in values.items()}
             said = sentence.format(*map(self.name, numbers), **returned)
             self.findings.keep(Anomaly(kind, (f"{said}.",), tuple(self.operations[number].id for number in dict.fromkeys(numbers))))
 
@@ -155,9 +155,9 @@ class Transactions(ABC):
         if ambiguous:
             key, (value, numbers) = next(iter(ambiguous.items()))
             unclear = "a read of it does not identify the writer"
-            what = f"{shown(value)} is not a unique value of {shown(key)}: {unclear}"
+            what = f"{format_txn_value(value)} is not a unique value of {format_txn_value(key)}: {unclear}"
             if value is None:
-                what = f"the initial value was written to {shown(key)} as well: {unclear}"
+                what = f"the initial value was written to {format_txn_value(key)} as well: {unclear}"
             raise AmbiguityError(what, tuple(ambiguous), [self.operations[number].id for number in dict.fromkeys(numbers)])
         return writers
 

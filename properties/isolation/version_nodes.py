@@ -11,10 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 
-__all__ = ["Layers"]
+__all__ = ["VersionNodes"]
 
 
-class Layers:
+class VersionNodes:
     """Nodes, numbered from `count`, for the versions that `reads` names by (key, writer).
 
     `rows` gives the ordered writers of each list key.  `predecessors` holds the predecessors of each new node.

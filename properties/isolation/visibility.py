@@ -27,12 +27,12 @@ from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from ..history import Value
-from .arbitration import BEGINNING
-from .commit_order import LONGEST, Promise
+from .arbitration import INITIAL_WRITER
+from .commit_order import LONGEST, LevelSpec
 from .scc import strong_components
-from .weak import Commits
+from .weak import CommitIndex
 
-__all__ = ["Sights"]
+__all__ = ["VisibilitySearch"]
 
 MAX_TRANSACTIONS = 20_000
 """The maximum number of transactions.  Larger bit sets would take too much memory."""
@@ -65,10 +65,10 @@ class Refuted(NamedTuple):
     involved: frozenset[int]
 
 
-class Sights:
+class VisibilitySearch:
     """A search for a visibility relation over the transactions `numbers` that satisfies an isolation level."""
 
-    def __init__(self, commits: Commits, promise: Promise, numbers: Sequence[int]) -> None:
+    def __init__(self, commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> None:
         self.commits = commits
         self.promise = promise
         times = commits.history.dependencies
@@ -93,10 +93,10 @@ class Sights:
                 self._writers[key] = self._writers.get(key, 0) | 1 << place
             changed = {one for one in commits.history.observed(number, early=True) if one[0] in written} if commits.reads[number] else ()
             for key, writer in dict.fromkeys(commits.reads[number]):
-                if writer == BEGINNING or writer in places:
-                    seen = BEGINNING if writer == BEGINNING else places[writer]
+                if writer == INITIAL_WRITER or writer in places:
+                    seen = INITIAL_WRITER if writer == INITIAL_WRITER else places[writer]
                     self._reads.append(Read(place, key, seen, (key, writer) in changed))
-                    if seen != BEGINNING:
+                    if seen != INITIAL_WRITER:
                         self._successors[seen].append(place)
         for one, other in commits.versions:
             if one in places and other in places:
@@ -180,7 +180,7 @@ class Sights:
         """Yield each newly derivable edge with its premise, a pair in which the first transaction is visible to the second."""
         for reader, key, writer, updates in self._reads:
             others = self._writers[key] & ~(1 << reader) if key in self._writers else 0
-            if writer == BEGINNING:
+            if writer == INITIAL_WRITER:
                 for other in _set_bits(before[reader] & others):
                     yield (reader, other), (other, reader)
                 for other in _set_bits(others & ~after[reader]) if updates else ():
@@ -218,12 +218,12 @@ class Sights:
         found = None
         for reader, key, writer, _updates in self._reads:
             wrong = closure[0][reader] & self._writers.get(key, 0) & ~(1 << reader)
-            if writer != BEGINNING:
+            if writer != INITIAL_WRITER:
                 wrong &= ~(1 << writer) & ~closure[0][writer]
             if wrong:
                 other = next(_set_bits(wrong))
                 row = rows[key]
-                passed = row[row.index(writer) if writer != BEGINNING else row.index(other) : row.index(other) + 1]
+                passed = row[row.index(writer) if writer != INITIAL_WRITER else row.index(other) : row.index(other) + 1]
                 path = [*pairwise(passed), *self._shortest_path(other, reader, len(self._trail))]
                 found = next(edge for edge in reversed(path) if edge in self._needs and self._needs[edge][0] >= length)
                 break
@@ -237,7 +237,7 @@ class Sights:
         """
         written = [self.commits.writes[number] for number in self.numbers]
         changing = {(read.key, read.writer): read.reader for read in self._reads if read.updates}
-        latest: dict[Value, int] = dict.fromkeys(self._writers, BEGINNING)
+        latest: dict[Value, int] = dict.fromkeys(self._writers, INITIAL_WRITER)
         rows: dict[Value, list[int]] = {key: [] for key in self._writers}
         waiting = [0] * len(written)
         for targets in self._successors:

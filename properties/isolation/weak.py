@@ -33,15 +33,15 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, pairwise
 
 from ..history import Value
-from .anomalies import Anomaly, Step, Why
-from .arbitration import BEGINNING, Arbitration, Edge, Visibility, path
+from .anomalies import Anomaly, EdgeExplanation, Step
+from .arbitration import INITIAL_WRITER, Arbitration, Edge, Visibility, find_shortest_path
 from .dependencies import KIND, PROCESS, SHIFT, WR, WW
-from .explain_cycle import in_time, reasons
-from .explain_transactions import shown
+from .explain_cycle import explain_time_edge, format_steps
+from .explain_transactions import format_txn_value
 from .transactions import Transactions
-from .version_nodes import Layers
+from .version_nodes import VersionNodes
 
-__all__ = ["WEAK", "Commits", "weak_anomaly"]
+__all__ = ["WEAK", "CommitIndex", "weak_anomaly"]
 
 SESSION, READ, VERSION = -1, -2, -3
 """The `Arbitration` edge kinds for session order, reads-from and known version order."""
@@ -57,7 +57,7 @@ Bailis's.
 """
 
 
-class Commits:
+class CommitIndex:
     """An index of a history's committed transactions: their write sets, reads-from relation and sessions."""
 
     def __init__(self, history: Transactions) -> None:
@@ -69,7 +69,7 @@ class Commits:
         self.reads: list[list[tuple[Value, int]]] = [
             history.observed(number) if counts and operations[number].ok else [] for number, counts in enumerate(self.counting)
         ]
-        self.layers = Layers(history.layers(), chain.from_iterable(self.reads), count)
+        self.layers = VersionNodes(history.layers(), chain.from_iterable(self.reads), count)
         no_keys: dict[Value, None] = {}
         self.writes = [history.written(number) if counts else no_keys for number, counts in enumerate(self.counting)]
         self.sessions = [-1] * count
@@ -90,7 +90,7 @@ class Commits:
         found = Arbitration(len(self.reads))
         for number, reads in enumerate(self.reads):
             for writer in dict.fromkeys(writer for _key, writer in reads):
-                if writer != BEGINNING:
+                if writer != INITIAL_WRITER:
                     found.add(writer, number, READ)
         for one, other in self.versions:
             found.add(one, other, VERSION)
@@ -102,7 +102,7 @@ class Commits:
 
     def seen(self, number: int) -> Iterator[tuple[int, int]]:
         """Yield (read index, writer) for each transaction that `number` read from, with the first read that shows it."""
-        met = {BEGINNING, number}
+        met = {INITIAL_WRITER, number}
         for place, (key, writer) in enumerate(self.reads[number]):
             for other in reversed(self.layers.seen(key, writer)):
                 if other not in met:
@@ -119,14 +119,14 @@ class Commits:
         A transaction's predecessors are the versions that it read and the previous transaction in its session.
         """
         node = self.layers.node
-        rows = [[*dict.fromkeys(node(key, writer) for key, writer in reads if writer != BEGINNING)] for reads in self.reads]
+        rows = [[*dict.fromkeys(node(key, writer) for key, writer in reads if writer != INITIAL_WRITER)] for reads in self.reads]
         for row, before in zip(rows, self.before, strict=True):
             if before >= 0 and before not in row:
                 row.append(before)
         return rows + self.layers.predecessors
 
 
-def weak_anomaly(commits: Commits) -> Anomaly | None:
+def weak_anomaly(commits: CommitIndex) -> Anomaly | None:
     """Return the most severe weak anomaly, or None.
 
     If session and reads-from edges form a cycle, that is a form of G1c and is reported elsewhere.  Only OTV is checked then.
@@ -152,7 +152,7 @@ def _is_violated(arbitration: Arbitration) -> bool:
     return arbitration.vanished is not None or arbitration.circular()
 
 
-def _monotonic_constraints(commits: Commits, *, sessions: bool) -> Arbitration:
+def _monotonic_constraints(commits: CommitIndex, *, sessions: bool) -> Arbitration:
     """Return the constraints of monotonic atomic view: after a read from a transaction, later reads see all of its writes."""
     found = commits.arbitration(sessions=sessions)
     for number, reads in enumerate(commits.reads):
@@ -183,7 +183,7 @@ def _changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
     return found
 
 
-def _atomic_constraints(commits: Commits) -> Arbitration:
+def _atomic_constraints(commits: CommitIndex) -> Arbitration:
     """Return the constraints of read atomic: a transaction sees all or none of another's writes, and all earlier writes of its session."""
     found = commits.arbitration(sessions=True)
     latest: list[dict[Value, int]] = [{} for _ in range(max(commits.sessions, default=-1) + 1)]
@@ -208,7 +208,7 @@ def _atomic_constraints(commits: Commits) -> Arbitration:
     return found
 
 
-def _causal_constraints(commits: Commits) -> Arbitration | None:
+def _causal_constraints(commits: CommitIndex) -> Arbitration | None:
     """Return the constraints of causal consistency, or None if session and reads-from edges form a cycle."""
     found = commits.arbitration(sessions=True)
     marks = ((number, key, number) for number, keys in enumerate(commits.writes) for key in keys)
@@ -227,7 +227,7 @@ def _shared_keys(keys: dict[Value, None], others: dict[Value, list[int]]) -> Ite
 # -- explanations -------------------------------------------------------------------------------------
 
 
-def _build_anomaly(commits: Commits, kind: str, arbitration: Arbitration) -> Anomaly:
+def _build_anomaly(commits: CommitIndex, kind: str, arbitration: Arbitration) -> Anomaly:
     """Build the `Anomaly` for a violated set of constraints."""
     formatter = EdgeFormatter(commits, kind)
     edges = arbitration.circle()
@@ -243,13 +243,13 @@ def _build_anomaly(commits: Commits, kind: str, arbitration: Arbitration) -> Ano
     )
     involved = dict.fromkeys([source for source, _target, _why in edges] + [why for *_ends, why in edges if why >= 0])
     witnesses = tuple(witness for reason in because for witness in reason.witnesses)
-    return Anomaly(kind, (*reasons(steps),), tuple(operations[number].id for number in involved), steps, witnesses)
+    return Anomaly(kind, (*format_steps(steps),), tuple(operations[number].id for number in involved), steps, witnesses)
 
 
 class EdgeFormatter:
     """A formatter that explains the edges of one kind of weak anomaly."""
 
-    def __init__(self, commits: Commits, kind: str) -> None:
+    def __init__(self, commits: CommitIndex, kind: str) -> None:
         self._commits = commits
         self._kind = kind
 
@@ -257,24 +257,27 @@ class EdgeFormatter:
         """Return the edge's kind as shown to users: process, wr, ww or rw."""
         return {SESSION: "process", READ: "wr", VERSION: "ww"}.get(why, "rw" if why == source else "ww")
 
-    def why(self, source: int, target: int, why: int) -> Why:
+    def why(self, source: int, target: int, why: int) -> EdgeExplanation:
         """Explain an edge."""
         history = self._commits.history
         one, other = history.name(source), history.name(target)
         if why == SESSION:
-            return Why(in_time(history.operations[source], history.operations[target], PROCESS))
+            return EdgeExplanation(explain_time_edge(history.operations[source], history.operations[target], PROCESS))
         if why == READ:
             return history.why(source, target, WR)
         if why == VERSION:
             return history.why(source, target, WW)
         if why == source:  # a read of the initial value
-            key = next(key for key, writer in self._commits.reads[why] if writer == BEGINNING and key in self._commits.writes[target])
-            return Why(f"{one} read {shown(key)} as it was in the beginning, so {one} came before {other}, which wrote it", shown(key))
+            key = next(key for key, writer in self._commits.reads[why] if writer == INITIAL_WRITER and key in self._commits.writes[target])
+            return EdgeExplanation(
+                f"{one} read {format_txn_value(key)} as it was in the beginning, so {one} came before {other}, which wrote it",
+                format_txn_value(key),
+            )
         reader = history.name(why)
         key = self._key(source, target, why)
         seen, way = self._explain_visibility(source, why)
-        said = f"{one} wrote {shown(key)} before {other} did: {reader} read it as {other} left it, although {seen}"
-        return Why(said, shown(key), tuple(history.operations[number].id for number in (why, *way)))
+        said = f"{one} wrote {format_txn_value(key)} before {other} did: {reader} read it as {other} left it, although {seen}"
+        return EdgeExplanation(said, format_txn_value(key), tuple(history.operations[number].id for number in (why, *way)))
 
     def _key(self, write: int, later: int, reader: int) -> Value:
         """Return the key that `reader` read from `later` although `write` also wrote it."""
@@ -293,7 +296,7 @@ class EdgeFormatter:
         if place is not None:
             read = commits.reads[reader][place][0]
             earlier = " before that" if self._kind.startswith("OTV") else ""
-            return f"it read {shown(read)} from {history.name(write)}{earlier}", ()
+            return f"it read {format_txn_value(read)} from {history.name(write)}{earlier}", ()
         one, other = history.operations[write], history.operations[reader]
         if one.process == other.process:
             return f"{one.who} had run {history.name(write)} before", ()
@@ -315,5 +318,5 @@ class EdgeFormatter:
     def _path(self, write: int, reader: int) -> list[int]:
         """Return the transactions on a path that makes `write` visible to `reader`."""
         commits = self._commits
-        way = path(commits.predecessors(), write, reader)
+        way = find_shortest_path(commits.predecessors(), write, reader)
         return [number for number in way if number < len(commits.reads)]

@@ -18,23 +18,23 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from .._support.batch_monitor import UNFIT, Collecting, advised
-from .._support.interruption import Interrupted, Judgement
+from .._support.batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
+from .._support.interruption import CheckScope, Interrupted
 from .._support.time_format import Places
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
-from ..models.user_model import guarded, misfit, with_outcomes
+from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification
 from ..specification import Specification, SpecificationError, unknown_of
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .explanation import explain
-from .false_failures import denied
-from .longest_prefix import furthest
-from .online import ALIVE, Fate, Witness
-from .search import Deepest, Memory, Search
-from .search_progress import Progress, advice_on
-from .segments import Stretches
+from .false_failures import false_failure_hint
+from .longest_prefix import find_longest_prefix
+from .online import ALIVE, OnlineLinearization, WitnessStatus
+from .search import CacheLimit, LinearizationSearch, PartialLinearization
+from .search_progress import SearchProgress, suggest_search_hints
+from .segments import SegmentChecker
 from .specialized import Conflict, conflict, method
 
-__all__ = ["Analysis", "Linearizable", "analyse", "parts_of"]
+__all__ = ["LinearizabilityAnalysis", "Linearizable", "analyse", "parts_of"]
 
 DEFAULT_BUDGET = 2_000_000
 """The default limit on search steps over all parts.  It takes a few seconds, and is far more than a simulated run needs."""
@@ -58,7 +58,7 @@ The segment check is repeated each time the search's step count doubles.
 
 
 @dataclass(frozen=True)
-class Analysis:
+class LinearizabilityAnalysis:
     """The result of `analyse`.
 
     Attributes:
@@ -76,7 +76,7 @@ class Analysis:
     status: Status
     steps: int
     part: Hashable = None
-    deepest: Deepest | None = None
+    deepest: PartialLinearization | None = None
     linearizations: tuple[tuple[Operation, ...], ...] = ()
     reason: str = ""
     method: str = ""
@@ -101,7 +101,7 @@ def _drop_failed(specification: Specification, everything: Sequence[Operation]) 
     if not failures:
         return everything
     if any(operation.result != operation.result for operation in failures):
-        raise misfit(everything) or SpecificationError("an operation returned a value that does not equal itself")
+        raise find_unusable_value(everything) or SpecificationError("an operation returned a value that does not equal itself")
     dropped: set[int] = set()
     failed: set[str] = set()
     for operation in failures:
@@ -133,7 +133,7 @@ def analyse(
     *,
     orders: bool = False,
     fast: bool = False,
-) -> Analysis:
+) -> LinearizabilityAnalysis:
     """Decide whether a history is linearizable.
 
     Args:
@@ -151,12 +151,12 @@ def analyse(
     Raises:
         SpecificationError: an operation does not fit the specification, or the specification is faulty (see `models/user_model.py`).
     """
-    progress = Progress()
-    operations = with_outcomes(operations)
-    judge = guarded(specification, operations)
+    progress = SearchProgress()
+    operations = check_outcome_types(operations)
+    judge = guard_specification(specification, operations)
     told = f"{len(operations)} operations by {judge.name}"
     try:
-        with Judgement(lambda: f"{told}; {progress.told()}{advice_on(specification)}") as judgement:
+        with CheckScope(lambda: f"{told}; {progress.told()}{suggest_search_hints(specification)}") as judgement:
             expired = judgement.asking(expired)
             return _analyse(specification, judge, operations, budget, expired, progress, orders=orders, fast=fast)
     except Interrupted as stop:
@@ -165,11 +165,13 @@ def analyse(
     except MemoryError:
         why = "not decided, as there is no more memory"
     except (TypeError, RecursionError) as error:
-        raise (misfit(operations) or error) from None
+        raise (find_unusable_value(operations) or error) from None
     if progress.refuted is not None:
         part, search = progress.refuted
-        return Analysis(Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck)
-    return Analysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.told()}")
+        return LinearizabilityAnalysis(
+            Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck
+        )
+    return LinearizabilityAnalysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.told()}")
 
 
 def _analyse(
@@ -178,11 +180,11 @@ def _analyse(
     operations: Sequence[Operation],
     budget: int | None,
     expired: Callable[[], bool] | None,
-    progress: Progress,
+    progress: SearchProgress,
     *,
     orders: bool,
     fast: bool,
-) -> Analysis:
+) -> LinearizabilityAnalysis:
     """Run the specialized checkers with `given`, and then search the remaining parts with the guarded `specification`."""
     effective = _drop_failed(specification, operations)
     found = conflict(given, effective, fast=fast)
@@ -190,11 +192,11 @@ def _analyse(
         return _explain_conflict(given, specification, effective, found)
     parts = _split(specification, effective)
     progress.parts, progress.method = len(parts), method(given)
-    memory = Memory()
+    memory = CacheLimit()
     for part, members in parts.items():
         found = None if len(parts) == 1 else conflict(given, members, fast=fast)
         if found is None:
-            progress.searches.append((part, Search(specification, members, memory, fast=fast)))
+            progress.searches.append((part, LinearizationSearch(specification, members, memory, fast=fast)))
         elif found.operations:
             return _explain_conflict(given, specification, members, found)
         else:
@@ -203,7 +205,7 @@ def _analyse(
     if progress.refuted is not None:
         stretches = progress.stretches
         impossible = None if stretches is None else stretches.first(2 * EXPLAINING + stretches.steps, expired)
-        deepest = furthest(specification, parts[analysis.part], progress.refuted[1], EXPLAINING, impossible)
+        deepest = find_longest_prefix(specification, parts[analysis.part], progress.refuted[1], EXPLAINING, impossible)
         return replace(analysis, deepest=deepest, method=_describe_search(analysis.steps))
     ways = (progress.method if progress.monitored else "", _describe_search(analysis.steps) if progress.searches else "")
     analysis = replace(analysis, method=" and ".join(filter(None, ways)))
@@ -217,37 +219,41 @@ def _describe_search(steps: int) -> str:
     return f"by search, in {steps} step{'' if steps == 1 else 's'}"
 
 
-def _explain_conflict(given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict) -> Analysis:
-    """Convert a specialized checker's result into an `Analysis`, using the search to explain a conflict.
+def _explain_conflict(
+    given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict
+) -> LinearizabilityAnalysis:
+    """Convert a specialized checker's result into an `LinearizabilityAnalysis`, using the search to explain a conflict.
 
     The conflicting operations form a small, non-linearizable history (see `Conflict`).  The search explains it and cross-checks the
     specialized checker.  If the search runs out of steps, the verdict is still `invalid`.
     """
     how = method(given) if operations else ""
     if not found.operations:
-        return Analysis(Status.VALID, 0, method=how)
+        return LinearizabilityAnalysis(Status.VALID, 0, method=how)
     part = specification.partition(found.operations[0])
     if found.deepest is not None:
-        return Analysis(Status.INVALID, 0, part, found.deepest, reason=found.why, method=how)
+        return LinearizabilityAnalysis(Status.INVALID, 0, part, found.deepest, reason=found.why, method=how)
     judge = found.specification or specification
-    search = Search(judge, found.operations)
+    search = LinearizationSearch(judge, found.operations)
     refuted = search.run(EXPLAINING)
     assert refuted is not True, f"the monitor that decides {how} and the search contradict each other: please report this"
     # Many pending operations can make even a small history hard.  In that case, report how far the search got.
-    deepest = search.deepest() if refuted is None else furthest(judge, found.operations, search, EXPLAINING)
-    return Analysis(Status.INVALID, search.steps, part, deepest, reason=found.why, method=how, specification=found.specification)
+    deepest = search.deepest() if refuted is None else find_longest_prefix(judge, found.operations, search, EXPLAINING)
+    return LinearizabilityAnalysis(
+        Status.INVALID, search.steps, part, deepest, reason=found.why, method=how, specification=found.specification
+    )
 
 
 def _take_turns(
     specification: Specification,
     parts: Mapping[Hashable, Sequence[Operation]],
-    progress: Progress,
+    progress: SearchProgress,
     budget: int | None,
     expired: Callable[[], bool] | None,
-) -> Analysis:
+) -> LinearizabilityAnalysis:
     """Search the parts in round-robin order until one is refuted, all are valid, or a limit is reached."""
     spent = 0
-    undecided = [_Part(part, search, Stretches(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
+    undecided = [_Part(part, search, SegmentChecker(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
     turn = FIRST_TURN
     while undecided:
         remaining = []
@@ -255,7 +261,7 @@ def _take_turns(
             search, stretches = one.search, one.stretches
             if budget is not None and spent >= budget:
                 reason = f"not decided within {budget} steps: {progress.told()}"
-                return Analysis(Status.UNKNOWN, spent, one.part, search.deepest(), reason=reason)
+                return LinearizabilityAnalysis(Status.UNKNOWN, spent, one.part, search.deepest(), reason=reason)
             if expired is not None and expired():
                 raise Interrupted("not decided before the deadline, which depends on the machine")
             before, segment_steps = search.steps, stretches.steps
@@ -270,12 +276,12 @@ def _take_turns(
             spent += search.steps - before + stretches.steps - segment_steps
             if outcome is False:
                 progress.refuted = one.part, search
-                return Analysis(Status.INVALID, spent, one.part)
+                return LinearizabilityAnalysis(Status.INVALID, spent, one.part)
             if outcome is None:
                 remaining.append(one)
         undecided = remaining
         turn = min(2 * turn, LONGEST_TURN)
-    return Analysis(Status.VALID, spent)
+    return LinearizabilityAnalysis(Status.VALID, spent)
 
 
 @dataclass
@@ -283,8 +289,8 @@ class _Part:
     """An undecided part.  Its segments are checked when its search has taken `check_segments_at` steps."""
 
     part: Hashable
-    search: Search
-    stretches: Stretches
+    search: LinearizationSearch
+    stretches: SegmentChecker
     check_segments_at: int
 
 
@@ -336,7 +342,7 @@ class Linearizable:
     @property
     def name(self) -> str:
         """The name used in verdicts, such as `Linearizable(Register)`."""
-        return f"Linearizable({guarded(self.specification).name})"
+        return f"Linearizable({guard_specification(self.specification).name})"
 
     def start(self) -> Monitor:
         """Return a monitor for one run.  It normally reports a violation at the first event that causes it (see `online.py`)."""
@@ -376,9 +382,9 @@ class Linearizable:
         if analysis.deepest is None:
             return self._brief_verdict(analysis)
         # A value that equals nothing can cause a false violation.  It is harmless in a valid history, so check only here.
-        if fault := misfit(analysis.deepest.placed + analysis.deepest.candidates):
+        if fault := find_unusable_value(analysis.deepest.placed + analysis.deepest.candidates):
             raise fault
-        given = guarded(self.specification, operations)
+        given = guard_specification(self.specification, operations)
         judge = analysis.specification or given
         try:
             explanation = explain(judge, analysis.deepest, analysis.reason, self.places, given=given, whole=whole)
@@ -389,12 +395,12 @@ class Linearizable:
         def explained(others: Sequence[Operation]) -> bool:
             return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
 
-        hint = denied(given, operations, explained)
+        hint = false_failure_hint(given, operations, explained)
         lines = (*explanation.lines, hint) if hint else explanation.lines
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
 
-    def _brief_verdict(self, analysis: Analysis) -> Verdict:
+    def _brief_verdict(self, analysis: LinearizabilityAnalysis) -> Verdict:
         """Build a brief verdict for a history that was refuted, but whose explanation was interrupted."""
         stuck = analysis.stuck
         lines = () if stuck is None else (stuck.describe(), f"(an order that places it was not found; {analysis.reason})")
@@ -403,7 +409,7 @@ class Linearizable:
         return Verdict(self.name, Status.INVALID, "no order of the operations explains every result", evidence)
 
 
-class _OnlineMonitor(Collecting):
+class _OnlineMonitor(BatchMonitor):
     """The monitor of `Linearizable`.  It keeps an online linearization while that is cheap, and then falls back to batch checks."""
 
     kinds = (Invoke, Complete)
@@ -411,7 +417,9 @@ class _OnlineMonitor(Collecting):
     def __init__(self, prop: Linearizable) -> None:
         super().__init__(prop, growth=1.5, first=12)
         self._linearizable = prop
-        self._witness = Witness(guarded(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST))
+        self._witness = OnlineLinearization(
+            guard_specification(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST)
+        )
         self._defer_invocations = self._witness.whole
         self._deferred: dict[int, Invoke] = {}
         """Invocations not yet passed to the witness.  It needs open operations only when it must search for a new order."""
@@ -437,9 +445,9 @@ class _OnlineMonitor(Collecting):
                 else:
                     self._flush_invocations()
                     fate = self._witness.complete(operation_of(self._invoked[number], event))
-        except UNFIT as error:
-            raise advised(self._linearizable, error) from None
-        if fate is not ALIVE and fate is Fate.REFUTED:
+        except MODEL_MISMATCH_ERRORS as error:
+            raise add_scenario_advice(self._linearizable, error) from None
+        if fate is not ALIVE and fate is WitnessStatus.REFUTED:
             verdict = super().finish()
             return verdict if verdict.status is Status.INVALID else None
         return None
@@ -457,6 +465,6 @@ class _OnlineMonitor(Collecting):
         try:
             self._flush_invocations()
             self._witness.finish()
-        except UNFIT as error:
-            raise advised(self._linearizable, error) from None
+        except MODEL_MISMATCH_ERRORS as error:
+            raise add_scenario_advice(self._linearizable, error) from None
         return Verdict(self._linearizable.name, Status.VALID, EXPLAINED)

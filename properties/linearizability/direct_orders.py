@@ -23,10 +23,10 @@ from ..models.queues import FifoQueue
 from ..models.registers import CasRegister, Register
 from ..models.sets import GrowSet
 from ..specification import Refusal, Specification, State, call_of
-from .specialized.queue_matching import Pairs
+from .specialized.queue_matching import QueueMatcher
 from .specialized.result import returned
 
-__all__ = ["Expired", "constructed", "explains", "never", "state_after", "states_along"]
+__all__ = ["Expired", "construct_linearization", "is_linearization", "never_expired", "state_after", "states_along"]
 
 Order: TypeAlias = list[Operation]
 
@@ -36,22 +36,24 @@ LOOK = 256
 """The number of steps between deadline checks."""
 
 
-def never() -> bool:
+def never_expired() -> bool:
     """Return False.  This is the `expired` callback for "no deadline"."""
     return False
 
 
-def constructed(specification: Specification, operations: Sequence[Operation], expired: Expired = never) -> Order | None:
+def construct_linearization(
+    specification: Specification, operations: Sequence[Operation], expired: Expired = never_expired
+) -> Order | None:
     """Construct a linearization of one part, which must have no failed operations.  Return None if that fails or time runs out."""
     build = BUILDERS.get(type(specification))
     if build is None:
         return None
     order = build(specification, operations)
-    return order if order is not None and explains(specification, operations, order, expired) else None
+    return order if order is not None and is_linearization(specification, operations, order, expired) else None
 
 
-def explains(
-    specification: Specification, operations: Sequence[Operation], order: Sequence[Operation], expired: Expired = never
+def is_linearization(
+    specification: Specification, operations: Sequence[Operation], order: Sequence[Operation], expired: Expired = never_expired
 ) -> bool:
     """Return True if `order` is a linearization of `operations`.
 
@@ -168,7 +170,7 @@ def _order_grow_set(_specification: Specification, operations: Sequence[Operatio
 def _order_queue(specification: Specification, operations: Sequence[Operation]) -> Order | None:
     """Order the operations by a matching of enqueues to dequeues."""
     assert isinstance(specification, FifoQueue)
-    pairs = Pairs(specification, operations)
+    pairs = QueueMatcher(specification, operations)
     return pairs.order() if pairs.search() else None
 
 

@@ -10,17 +10,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from .._support.time_format import Places, spans
+from .._support.time_format import Places, format_intervals
 from ..history import Operation, Outcome, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
 from ..specification import Impossible, Refusal, Specification, call_of
-from .search import Deepest
+from .search import PartialLinearization
 from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
 from .specialized.result import returned
 
-__all__ = ["Explanation", "aligned", "explain", "reasons"]
+__all__ = ["ViolationExplanation", "align_columns", "explain", "explain_candidates"]
 
 SHOWN = 6
 """The number of placed operations to show, and the number of other candidates."""
@@ -30,7 +30,7 @@ TOO_LATE = "had returned before it began"
 """The ending of a reason that rests on real-time order.  If there are no other candidates, it needs no further note."""
 
 
-class Explanation(NamedTuple):
+class ViolationExplanation(NamedTuple):
     """A one-sentence reason, the evidence lines, and the operation ids and event indices involved, the decisive one last."""
 
     reason: str
@@ -41,13 +41,13 @@ class Explanation(NamedTuple):
 
 def explain(
     specification: Specification,
-    deepest: Deepest,
+    deepest: PartialLinearization,
     note: str = "",
     places: Places | None = None,
     *,
     given: Specification | None = None,
     whole: Iterable[Operation] = (),
-) -> Explanation:
+) -> ViolationExplanation:
     """Explain a violation from the search's deepest configuration.
 
     Args:
@@ -80,10 +80,10 @@ def explain(
         lines.append(f"({note})")
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
-    return Explanation(_reason(stuck, result_filter), tuple(lines), tuple(operation.id for operation in shown), tuple(events))
+    return ViolationExplanation(_reason(stuck, result_filter), tuple(lines), tuple(operation.id for operation in shown), tuple(events))
 
 
-def reasons(specification: Specification, deepest: Deepest) -> list[tuple[Operation, str]]:
+def explain_candidates(specification: Specification, deepest: PartialLinearization) -> list[tuple[Operation, str]]:
     """Return the stuck operation and then each other candidate, each with the reason why it cannot extend the order."""
     others = [operation for operation in deepest.candidates if operation is not deepest.stuck]
     stuck = (deepest.stuck, f"cannot be placed: {_explain_refusal(specification, deepest)}")
@@ -122,7 +122,7 @@ def _with_article(function: str) -> str:
     return f"{'an' if function[:1].lower() in tuple('aeiou') else 'a'} {function}"
 
 
-def _explain_refusal(specification: Specification, deepest: Deepest, given: Specification | None = None) -> str:
+def _explain_refusal(specification: Specification, deepest: PartialLinearization, given: Specification | None = None) -> str:
     """Explain why the stuck operation is refused, and name the operation that caused the refusal."""
     stuck = deepest.stuck
     following = specification.step(deepest.state, call_of(stuck))
@@ -155,7 +155,7 @@ def _explain_refusal(specification: Specification, deepest: Deepest, given: Spec
     return f"{why}, after {_format_call(blamed)} of {blamed.who}"
 
 
-def _find_insert(specification: Specification, deepest: Deepest, why: str) -> Operation | None:
+def _find_insert(specification: Specification, deepest: PartialLinearization, why: str) -> Operation | None:
     """If the stuck operation found a container empty, return the insert of the value that was still in it.
 
     If several inserts match, return the last one to complete, so that a statement about real-time order holds for all.
@@ -168,7 +168,7 @@ def _find_insert(specification: Specification, deepest: Deepest, why: str) -> Op
     return max(put, key=returned, default=None)
 
 
-def _describe_blocker(container: Container, deepest: Deepest) -> str:
+def _describe_blocker(container: Container, deepest: PartialLinearization) -> str:
     """Describe the insert whose value had to be removed first.  Return an empty string if that is not the cause, or if values repeat."""
     if type(container) not in (FifoQueue, PriorityQueue, Stack):  # a subclass may transform the inserted values
         return ""
@@ -186,7 +186,7 @@ def _describe_blocker(container: Container, deepest: Deepest) -> str:
     return f"{_format_call(first)} of {first.who} {TOO_LATE}" if first.completed < stuck.invoked else ""
 
 
-def _explain_candidate(specification: Specification, deepest: Deepest, operation: Operation) -> str:
+def _explain_candidate(specification: Specification, deepest: PartialLinearization, operation: Operation) -> str:
     """Explain why placing this candidate next does not help."""
     following = specification.step(deepest.state, call_of(operation))
     if isinstance(following, Refusal):
@@ -206,12 +206,12 @@ def _table(rows: list[tuple[Operation, str]], result_filter: _ResultFilter, plac
     operations = [operation for operation, _note in rows]
     cells = [
         (f"{operation.process} {_format_call(operation)}", when, *place, _format_outcome(operation, result_filter), note)
-        for (operation, note), when, place in zip(rows, spans(operations), _places(operations, places), strict=True)
+        for (operation, note), when, place in zip(rows, format_intervals(operations), _places(operations, places), strict=True)
     ]
-    return aligned(cells)
+    return align_columns(cells)
 
 
-def aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+def align_columns(rows: Sequence[Sequence[str]]) -> list[str]:
     """Format rows of strings as lines with aligned columns.  All rows must have the same length."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]

@@ -14,7 +14,7 @@ import msgspec
 from ..history import Operation, Outcome
 from ..specification import Specification
 
-__all__ = ["denied"]
+__all__ = ["false_failure_hint"]
 
 LARGEST = 1_000
 """The most operations in a history that is checked again.  The hint is meant for histories short enough to inspect by hand."""
@@ -23,7 +23,9 @@ TRIED = 8
 """The number of most recent failures that are tried individually."""
 
 
-def denied(specification: Specification, operations: Sequence[Operation], explained: Callable[[Sequence[Operation]], bool]) -> str:
+def false_failure_hint(
+    specification: Specification, operations: Sequence[Operation], explained: Callable[[Sequence[Operation]], bool]
+) -> str:
     """Return a hint if the history would be linearizable had some failed operations taken effect, and an empty string otherwise.
 
     The hint names a single operation if one is enough.  `explained` returns True for linearizable operations.  It is called only once if no

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     # Importing `specialized` at run time would be circular, because its queue checker imports this module.
     from .specialized.result import Conflict
 
-__all__ = ["first_wrong", "until"]
+__all__ = ["find_first_invalid_event", "history_prefix"]
 
 
-def until(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list[Operation]:
+def history_prefix(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list[Operation]:
     """Return the prefix of a history before the event `end`, or through it if `inclusive`.  Operations open at that point become pending.
     """
     known = []
@@ -34,7 +34,7 @@ def until(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list
     return known
 
 
-def first_wrong(
+def find_first_invalid_event(
     operations: Sequence[Operation],
     judge: Callable[[Sequence[Operation]], Conflict | None],
     looks: float = float("inf"),
@@ -60,7 +60,7 @@ def first_wrong(
             middle, before = high - 1, False
         else:
             middle, before = (low + high) // 2, True
-        prefix = until(operations, ends[middle], inclusive=True)
+        prefix = history_prefix(operations, ends[middle], inclusive=True)
         looked += len(prefix)
         found = judge(prefix)
         if found is None:

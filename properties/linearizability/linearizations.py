@@ -24,11 +24,11 @@ from ..models.independent import Independent
 from ..specification import Refusal, Specification, State, call_of
 from ..verdict import Status
 from .checker import parts_of
-from .direct_orders import Expired, constructed, never, state_after, states_along
-from .explanation import reasons
-from .first_invalid_prefix import first_wrong, until
-from .longest_prefix import furthest
-from .search import Deepest, Search
+from .direct_orders import Expired, construct_linearization, never_expired, state_after, states_along
+from .explanation import explain_candidates
+from .first_invalid_prefix import find_first_invalid_event, history_prefix
+from .longest_prefix import find_longest_prefix
+from .search import LinearizationSearch, PartialLinearization
 from .specialized import conflict, method
 from .specialized.result import returned
 
@@ -45,7 +45,8 @@ WAYS, LOCAL, WIDEST = 4, 3_000, 12
 class Order:
     """A full or partial linearization that `specification` accepts.
 
-    A partial one ends before `stuck`, which cannot be placed.  `reasons` explains that, and why each other candidate does not help.
+    A partial one ends before `stuck`, which cannot be placed.  `explain_candidates` explains that, and why each other candidate does not
+    help.
     """
 
     specification: Specification
@@ -86,7 +87,7 @@ class _Budget:
         self._share = max(self.steps // max(self.parts, 1), 1)
         self.parts -= 1
 
-    def spend(self, search: Search) -> bool | None:
+    def spend(self, search: LinearizationSearch) -> bool | None:
         """Run a search in short slices until it ends, uses up this part's share, or reaches the deadline.  Return its outcome."""
         end = search.steps + self._share
         outcome = search.outcome
@@ -101,7 +102,7 @@ def orders_of(
     specification: Specification,
     operations: Iterable[Operation],
     budget: int = BUDGET,
-    expired: Expired = never,
+    expired: Expired = never_expired,
 ) -> list[Part]:
     """Return each part of the object with its linearizations, ordered by the parts' first operations.
 
@@ -144,14 +145,14 @@ def _search_part(
     specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget, refuted: bool = False
 ) -> Part:
     """Build a `Part` by searching within its share of the budget.  `refuted` means that a specialized checker already refuted it."""
-    search = Search(specification, members)
+    search = LinearizationSearch(specification, members)
     outcome = allowance.spend(search)
     if outcome:
         order = search.linearization()
         assert order is not None
         return Part(name, tuple(members), Status.VALID, (Order(specification, tuple(order)),))
     if outcome is False:
-        deepest: Deepest | None = furthest(specification, members, search, 100_000)
+        deepest: PartialLinearization | None = find_longest_prefix(specification, members, search, 100_000)
         status, note = Status.INVALID, ""
     else:
         deepest = search.deepest()
@@ -164,24 +165,24 @@ def _search_part(
 
 def _valid_order(specification: Specification, members: Sequence[Operation], allowance: _Budget) -> Sequence[Operation] | None:
     if type(specification) is Independent:
-        inner = constructed(specification.each, [specification.inner(operation) for operation in members], allowance.expired)
+        inner = construct_linearization(specification.each, [specification.inner(operation) for operation in members], allowance.expired)
         outer = {operation.id: operation for operation in members}
         order = None if inner is None else [outer[operation.id] for operation in inner]
     else:
-        order = constructed(specification, members, allowance.expired)
+        order = construct_linearization(specification, members, allowance.expired)
     if order is not None:
         return order
-    search = Search(specification, members)
+    search = LinearizationSearch(specification, members)
     return search.linearization() if allowance.spend(search) else None
 
 
 def _explain_refuted_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget) -> Part:
     """Build the `Part` for a refuted history from its longest valid prefix and the operation whose return ends that prefix."""
-    end = first_wrong(members, partial(conflict, specification))
+    end = find_first_invalid_event(members, partial(conflict, specification))
     if end is None:
         return _search_part(specification, name, members, allowance, refuted=True)
     stuck = next(one for one in members if one.completed == end)
-    prefix = until(members, end, inclusive=False)
+    prefix = history_prefix(members, end, inclusive=False)
     order = _valid_order(specification, prefix, allowance)
     if order is None:
         return _search_part(specification, name, members, allowance, refuted=True)
@@ -192,7 +193,7 @@ def _explain_refuted_part(specification: Specification, name: Hashable, members:
         return _search_part(specification, name, members, allowance, refuted=True)
     placed = {operation.id for operation in order}
     others = [one for one in prefix if one.id not in placed and one.id != stuck.id]
-    deepest = Deepest(order, state, stuck, [stuck, *(real[one.id] for one in others)])
+    deepest = PartialLinearization(order, state, stuck, [stuck, *(real[one.id] for one in others)])
     return Part(name, tuple(members), Status.INVALID, _partial_orders(specification, deepest, allowance.expired))
 
 
@@ -208,7 +209,7 @@ def _without_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
 # -- partial orders ---------------------------------------------------------------------------------
 
 
-def _partial_orders(specification: Specification, deepest: Deepest, expired: Expired) -> tuple[Order, ...]:
+def _partial_orders(specification: Specification, deepest: PartialLinearization, expired: Expired) -> tuple[Order, ...]:
     """Return the deepest partial order, followed by alternatives that end in different states."""
     found = [_order(specification, deepest)]
     ends = {deepest.state}
@@ -218,17 +219,17 @@ def _partial_orders(specification: Specification, deepest: Deepest, expired: Exp
         ends.add(state)
         placed = {operation.id for operation in order}
         open_now = [one for one in (*deepest.placed, *deepest.candidates) if one.id not in placed and one.id != deepest.stuck.id]
-        found.append(_order(specification, Deepest(order, state, deepest.stuck, [deepest.stuck, *open_now])))
+        found.append(_order(specification, PartialLinearization(order, state, deepest.stuck, [deepest.stuck, *open_now])))
         if len(found) == WAYS or expired():
             break
     return tuple(found)
 
 
-def _order(specification: Specification, deepest: Deepest) -> Order:
-    return Order(specification, tuple(deepest.placed), deepest.stuck, tuple(reasons(specification, deepest)))
+def _order(specification: Specification, deepest: PartialLinearization) -> Order:
+    return Order(specification, tuple(deepest.placed), deepest.stuck, tuple(explain_candidates(specification, deepest)))
 
 
-def _alternative_orders(specification: Specification, deepest: Deepest) -> Iterator[tuple[list[Operation], State]]:
+def _alternative_orders(specification: Specification, deepest: PartialLinearization) -> Iterator[tuple[list[Operation], State]]:
     """Yield orders that pass the same returns, with their final states, by rearranging the last placed and the open operations."""
     end = returned(deepest.stuck)
     room = max(WIDEST - len(deepest.candidates), 4)

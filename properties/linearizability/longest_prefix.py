@@ -6,17 +6,17 @@ from collections.abc import Sequence
 
 from ..history import Operation
 from ..specification import Specification
-from .search import FARTHEST, Deepest, Search
+from .search import FARTHEST, LinearizationSearch, PartialLinearization
 
-__all__ = ["furthest"]
+__all__ = ["find_longest_prefix"]
 
 PASSING = 20
 """The step budget per operation for searching a prefix that an earlier search has mostly passed."""
 
 
-def furthest(
-    specification: Specification, operations: Sequence[Operation], refuted: Search, budget: int, impossible: int | None = None
-) -> Deepest:
+def find_longest_prefix(
+    specification: Specification, operations: Sequence[Operation], refuted: LinearizationSearch, budget: int, impossible: int | None = None
+) -> PartialLinearization:
     """Return the longest partial linearization, after the search `refuted` has shown that no full one exists.
 
     The search backtracks as soon as it sees an impossible read up to `FARTHEST` returns ahead, so it may stop before the operation that is
@@ -28,12 +28,12 @@ def furthest(
     low, high = refuted.passed, min(refuted.passed + FARTHEST, refuted.returns)
     if impossible is not None and low < impossible:
         high = impossible
-        search = Search(specification, operations, goal=high, fast=refuted.fast)
+        search = LinearizationSearch(specification, operations, goal=high, fast=refuted.fast)
         if search.run(max(budget, PASSING * len(operations))):
             best, low = search, high
     while high - low > 1 and budget > 0:
         goal = (low + high) // 2
-        search = Search(specification, operations, goal=goal, fast=refuted.fast)
+        search = LinearizationSearch(specification, operations, goal=goal, fast=refuted.fast)
         reached = search.run(budget)
         budget -= search.steps
         if reached:

@@ -24,13 +24,13 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from enum import Enum
 
-from .._support.interruption import Interrupted, Judgement
+from .._support.interruption import CheckScope, Interrupted
 from ..history import INFO, OK, Complete, Invoke, Operation, operation_of
-from ..specification import Refusal, Specification, State, call_of, made, unknown_of
-from .search import Search
-from .suffix_model import Later
+from ..specification import Refusal, Specification, State, call_from_tuple, call_of, unknown_of
+from .search import LinearizationSearch
+from .suffix_model import SuffixModel
 
-__all__ = ["ALIVE", "Fate", "Witness"]
+__all__ = ["ALIVE", "OnlineLinearization", "WitnessStatus"]
 
 SHORT = 2_000
 """The step budget for searching one window."""
@@ -39,7 +39,7 @@ WINDOWS = (8, 32)
 """The numbers of extra operations by which a window is extended before the whole history is searched."""
 
 
-class Fate(Enum):
+class WitnessStatus(Enum):
     """The status of a witness: a linearization is known (`ALIVE`), none exists (`REFUTED`), or tracking was abandoned (`LOST`)."""
 
     ALIVE = "alive"
@@ -47,11 +47,11 @@ class Fate(Enum):
     LOST = "lost"
 
 
-ALIVE = Fate.ALIVE
+ALIVE = WitnessStatus.ALIVE
 """An alias for hot loops, because a global is faster to look up than an enum member."""
 
 
-class Witness:
+class OnlineLinearization:
     """An incrementally maintained linearization of each part of an object.  Feed it operations only while `fate` is `ALIVE`.
 
     `longest` is the step budget for searching a part's whole history.  If it runs out, `fate` becomes `LOST`.
@@ -61,7 +61,7 @@ class Witness:
     """
 
     def __init__(self, specification: Specification, longest: int) -> None:
-        self.fate = Fate.ALIVE
+        self.fate = WitnessStatus.ALIVE
         self._specification = specification
         self._longest = longest
         self._parts: dict[Hashable, _Order] = {}
@@ -92,7 +92,7 @@ class Witness:
         if order is None:
             order = self._parts[None] = _Order(self._specification, self._longest)
         # Most operations are appended and never examined again, so keep the events and build the `Operation` lazily.
-        call = made((invoked.function, invoked.argument, completed.result, OK))
+        call = call_from_tuple((invoked.function, invoked.argument, completed.result, OK))
         following = self._specification.step(order.states[-1], call)
         if isinstance(following, Refusal):
             return order.put(operation_of(invoked, completed))
@@ -100,16 +100,16 @@ class Witness:
         order.states.append(following)
         return True
 
-    def complete(self, operation: Operation) -> Fate:
+    def complete(self, operation: Operation) -> WitnessStatus:
         """Update the linearization for an operation that ended with any outcome, and return the new status."""
         part = self._part_of.pop(operation.id)
         if operation.outcome is not INFO:
             # If the partition depends on the result, the operation may have been placed in the wrong part.
             moved = self._specification.partition(operation) != part
-            self.fate = Fate.LOST if moved else self._parts[part].complete(operation)
+            self.fate = WitnessStatus.LOST if moved else self._parts[part].complete(operation)
         return self.fate
 
-    def finish(self) -> Fate:
+    def finish(self) -> WitnessStatus:
         """Validate the operations that are still open, which the specification may not have seen yet, and return the status."""
         for order in self._parts.values():
             for operation in order.open.values():
@@ -137,7 +137,7 @@ class _Order:
         self._order += [operation_of(*events) for events in self.latest]
         self.latest.clear()
 
-    def complete(self, operation: Operation) -> Fate:
+    def complete(self, operation: Operation) -> WitnessStatus:
         """Update the order for an operation's completion, and return the new status."""
         self._flush_latest()
         counts = operation.outcome is OK or self._specification.evidence_of_failure(operation)
@@ -148,9 +148,9 @@ class _Order:
         if not counts:
             # The operation is dropped, but still report a function that the specification lacks.
             self._specification.step(self._specification.initial, unknown_of(operation))
-            return Fate.ALIVE
+            return WitnessStatus.ALIVE
         if self.put(operation):
-            return Fate.ALIVE
+            return WitnessStatus.ALIVE
         return self._reorder(self._earliest(operation), [operation])
 
     def put(self, operation: Operation) -> bool:
@@ -180,7 +180,7 @@ class _Order:
             place -= 1
         return place
 
-    def _confirm_placed(self, operation: Operation, *, counts: bool) -> Fate:
+    def _confirm_placed(self, operation: Operation, *, counts: bool) -> WitnessStatus:
         """Check the real outcome of an operation that was placed while it was pending, and reorder if it does not fit."""
         place = next(place for place in range(len(self._order) - 1, -1, -1) if self._order[place].id == operation.id)
         if not counts:
@@ -188,34 +188,34 @@ class _Order:
             return self._reorder(place, [])
         self._order[place] = operation
         if self._specification.step(self.states[place], call_of(operation)) == self.states[place + 1]:
-            return Fate.ALIVE
+            return WitnessStatus.ALIVE
         # The operation may have to move to an earlier position.
         return self._reorder(min(place, self._earliest(operation)), [])
 
-    def _reorder(self, start: int, added: Sequence[Operation]) -> Fate:
+    def _reorder(self, start: int, added: Sequence[Operation]) -> WitnessStatus:
         """Search for a new order of the suffix from `start` and the `added` operations.  Extend the window until one is found."""
         starts = sorted({max(start - more, 0) for more in WINDOWS}, reverse=True)
         for cut in (start, *(other for other in starts if other < start)):
             if cut == 0:
                 break
             members = [*self._order[cut:], *added, *self.open.values()]
-            search = Search(Later(self._specification, self.states[cut]), members)
+            search = LinearizationSearch(SuffixModel(self._specification, self.states[cut]), members)
             if search.run(min(SHORT, self._longest)):
                 self._splice(cut, search, added)
-                return Fate.ALIVE
+                return WitnessStatus.ALIVE
         members = [*self._order, *added, *self.open.values()]
-        search = Search(self._specification, members)
+        search = LinearizationSearch(self._specification, members)
         try:
-            with Judgement(lambda: f"the first {len(members)} operations by {self._specification.name}"):
+            with CheckScope(lambda: f"the first {len(members)} operations by {self._specification.name}"):
                 found = search.run(self._longest)
         except Interrupted as stop:
             stop.heard = True
-            return Fate.LOST
+            return WitnessStatus.LOST
         if found:
             self._splice(0, search, added)
-        return {True: Fate.ALIVE, False: Fate.REFUTED, None: Fate.LOST}[found]
+        return {True: WitnessStatus.ALIVE, False: WitnessStatus.REFUTED, None: WitnessStatus.LOST}[found]
 
-    def _splice(self, cut: int, search: Search, added: Sequence[Operation]) -> None:
+    def _splice(self, cut: int, search: LinearizationSearch, added: Sequence[Operation]) -> None:
         """Replace the order from position `cut` on with the linearization that `search` found."""
         found = search.linearization()
         assert found is not None

@@ -41,11 +41,11 @@ from typing import TypeAlias
 
 from ..history import Operation
 from ..specification import Refusal, Specification, State, call_of
-from .compiled.loader import LONG, Compiled, compiled
-from .transitions import Steps
+from .compiled.loader import LONG, Compiled, start_compiled_search
+from .transitions import TransitionTable
 from .window import Candidate, Window
 
-__all__ = ["Deepest", "Memory", "Search"]
+__all__ = ["CacheLimit", "LinearizationSearch", "PartialLinearization"]
 
 Path: TypeAlias = "tuple[Path, int] | None"
 """The chosen operations as a linked list, newest first, so that branches share their prefix.  Reads placed automatically are omitted."""
@@ -63,7 +63,7 @@ FARTHEST, WITNESSES = 32, 4
 """The lookahead limits: how many returns ahead to scan, and how many demanding operations to examine."""
 
 
-class Memory:
+class CacheLimit:
     """A cache size limit that several searches share.  `left` is the number of failed configurations that may still be stored.
 
     Each takes about 150 bytes.  When the limit is reached, the searches continue but may repeat work.
@@ -75,7 +75,7 @@ class Memory:
         self.left = left
 
 
-class Deepest:
+class PartialLinearization:
     """The longest partial linearization that a search found.
 
     Attributes:
@@ -94,7 +94,7 @@ class Deepest:
         self.candidates = candidates
 
 
-class Search:
+class LinearizationSearch:
     """A resumable search for a linearization of one part of a history.
 
     Args:
@@ -118,7 +118,7 @@ class Search:
         self,
         specification: Specification,
         operations: Sequence[Operation],
-        memory: Memory | None = None,
+        memory: CacheLimit | None = None,
         goal: int | None = None,
         *,
         fast: bool = False,
@@ -131,13 +131,13 @@ class Search:
         self.fast = self._may_compile = fast
         self.continued: Compiled | None = None
         self._specification = specification
-        self._memory = memory or Memory()
+        self._memory = memory or CacheLimit()
         self._cache_limit = self._memory.left
         self._operations = sorted(operations, key=attrgetter("invoked"))
         # Hindsight refuses steps that fail later in the history, which is wrong if only a prefix must be passed.
         guide = specification.in_hindsight(self._operations) if goal is None else specification
         self._guide = guide
-        self._table = Steps(guide, self._operations)
+        self._table = TransitionTable(guide, self._operations)
         skip = self._table.add_skip() if optional else -1
         self._window = Window(self._operations, self._table.classes, self._table.pure, optional, skip)
         returns = len(self._window.returning)
@@ -229,7 +229,7 @@ class Search:
         """Switch to the compiled search if possible.  This is attempted only once."""
         self._may_compile = False
         limits = (FARTHEST, WITNESSES)
-        self.continued = compiled(self._guide, self._operations, self._window, self._goal, self._cache_limit, limits)
+        self.continued = start_compiled_search(self._guide, self._operations, self._window, self._goal, self._cache_limit, limits)
         if self.continued is not None:
             self.continued.run(self.steps)
             # The compiled search has rebuilt the stack and the cache, so free them here.
@@ -375,7 +375,7 @@ class Search:
         """The number of completed operations."""
         return len(self._window.returning)
 
-    def deepest(self) -> Deepest | None:
+    def deepest(self) -> PartialLinearization | None:
         """Return the longest partial linearization found, or None if the search placed everything or has not started.
 
         Lookahead makes the search backtrack early, so `longest_prefix.py` may find a longer one.
@@ -397,7 +397,7 @@ class Search:
             following = self._specification.step(state, call_of(operation))
             assert not isinstance(following, Refusal)
             state = following
-        return Deepest(placed, state, operations[stuck], [operations[number] for number in [stuck, *sorted(rest)]])
+        return PartialLinearization(placed, state, operations[stuck], [operations[number] for number in [stuck, *sorted(rest)]])
 
     def linearization(self) -> list[Operation] | None:
         """Return the linearization, or None if none was found.  It contains only the pending operations that it needs."""

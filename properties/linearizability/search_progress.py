@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 from .._support.interruption import Interrupted
 from ..history import Operation, render
 from ..specification import Specification
-from .search import Search
-from .segments import Stretches
+from .search import LinearizationSearch
+from .segments import SegmentChecker
 
-__all__ = ["Interrupted", "Progress", "advice_on"]
+__all__ = ["Interrupted", "SearchProgress", "suggest_search_hints"]
 
 
 @dataclass
-class Progress:
+class SearchProgress:
     """The progress of an analysis over the parts of an object.
 
     Attributes:
@@ -33,16 +33,16 @@ class Progress:
     parts: int = 0
     monitored: int = 0
     method: str = ""
-    searches: list[tuple[Hashable, Search]] = field(default_factory=list)
-    refuted: tuple[Hashable, Search] | None = None
-    stretches: Stretches | None = None
+    searches: list[tuple[Hashable, LinearizationSearch]] = field(default_factory=list)
+    refuted: tuple[Hashable, LinearizationSearch] | None = None
+    stretches: SegmentChecker | None = None
 
     @property
     def steps(self) -> int:
         """The total number of steps of all searches."""
         return sum(search.steps for _part, search in self.searches)
 
-    def undecided(self) -> tuple[Hashable, Search] | None:
+    def undecided(self) -> tuple[Hashable, LinearizationSearch] | None:
         """Return the first part whose search has not ended, with that search, or None."""
         return next((each for each in self.searches if each[1].outcome is None), None)
 
@@ -70,7 +70,7 @@ def stuck_words(operation: Operation) -> str:
     return f"{operation.describe()} (invoked at event {operation.invoked})"
 
 
-def advice_on(specification: Specification) -> str:
+def suggest_search_hints(specification: Specification) -> str:
     """Suggest the optional methods that could speed up the search for this specification.  Return an empty string if it has them all."""
     kind = type(specification)
     hints = []

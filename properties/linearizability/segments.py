@@ -24,11 +24,11 @@ from collections.abc import Callable, Sequence
 
 from ..history import Operation
 from ..specification import Specification, State, call_of
-from .search import FARTHEST, Search
-from .suffix_model import Later
-from .transitions import Steps, closed
+from .search import FARTHEST, LinearizationSearch
+from .suffix_model import SuffixModel
+from .transitions import TransitionTable, enumerate_states
 
-__all__ = ["Stretches"]
+__all__ = ["SegmentChecker"]
 
 REACHES = (16, 64, 256)
 """The segment lengths to try, in returns before the one at which the search is stuck."""
@@ -37,8 +37,9 @@ TURN = 16_384
 """The number of steps between deadline checks."""
 
 
-class Stretches:
-    """The segment checker for one part of a history.  It takes the same `operations` as `Search`, and counts its work in `steps`."""
+class SegmentChecker:
+    """The segment checker for one part of a history.  It takes the same `operations` as `LinearizationSearch`, and counts its work in
+    `steps`."""
 
     def __init__(self, specification: Specification, operations: Sequence[Operation]) -> None:
         self.steps = 0
@@ -56,7 +57,7 @@ class Stretches:
         """
         if not self._returns:
             self._returns = sorted(one.completed for one in self._operations if one.completed is not None)
-            table = closed(Steps(self._specification, self._operations), len(self._returns))
+            table = enumerate_states(TransitionTable(self._specification, self._operations), len(self._returns))
             self._states = None if table is None else table.states
         if self._states is None:
             return False
@@ -85,7 +86,7 @@ class Stretches:
         members, optional = self._members(self._returns[low - 1], self._returns[high])
         goal = sum(one.completed is not None and one.completed <= self._returns[high] for one in members)
         for state in self._states:
-            search = Search(Later(self._specification, state, reduces=True), members, goal=goal, optional=optional)
+            search = LinearizationSearch(SuffixModel(self._specification, state, reduces=True), members, goal=goal, optional=optional)
             while search.outcome is None and self.steps < ends and not (expired is not None and expired()):
                 before = search.steps
                 search.run(min(TURN, ends - self.steps))

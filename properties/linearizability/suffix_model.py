@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from ..specification import Call, Refusal, Specification, State
 
-__all__ = ["Later"]
+__all__ = ["SuffixModel"]
 
 
 @dataclass(frozen=True)
-class Later(Specification):
+class SuffixModel(Specification):
     """The specification `whole`, with `state` as its initial state.
 
     Hints that need the full history are not used.  States are reduced only if `reduces` is set, because a caller that continues from the

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..history import Operation, Value, render, spelled
+from ..history import Operation, Value, render, safe_repr
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 
-__all__ = ["Steps", "closed"]
+__all__ = ["TransitionTable", "enumerate_states"]
 
 STATES, ASKED, CELLS = 256, 200_000, 4_000_000
 """The limits for enumerating a model: its states, its states times calls, and its states times the history's returns."""
 
 
-class Steps:
+class TransitionTable:
     """A lazily filled transition table for the calls of some operations.
 
     States are condensed and reduced (see `Specification`).  State 0 is the initial one.
@@ -99,12 +99,12 @@ class Steps:
         except Exception as error:
             if not isinstance(error, SpecificationError):  # that error has its own context
                 shown = f"{call.function}({'' if call.argument is None else render(call.argument)})"
-                shown = f"{shown} -> {render(call.result)} in the state {spelled(state):.200}"
+                shown = f"{shown} -> {render(call.result)} in the state {safe_repr(state):.200}"
                 error.add_note(f"{self.specification.name}.step was asked for {shown}")
             raise
 
 
-def closed(steps: Steps, returns: int) -> Steps | None:
+def enumerate_states(steps: TransitionTable, returns: int) -> TransitionTable | None:
     """Fill in the table for every reachable state, and return it.  Return None if it is too large, or a pure call changes a state."""
     calls = range(len(steps.calls))
     state = 0

@@ -20,7 +20,7 @@ from typing import Any, TypeGuard
 from ..history import Operation, Value, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State
 
-__all__ = ["Independent", "keyed", "operations_by_key"]
+__all__ = ["Independent", "is_keyed_history", "operations_by_key"]
 
 RESULT_REQUIRED = frozenset({"read", "generate"})
 """Functions whose ok completion must have a result."""
@@ -91,7 +91,7 @@ class Independent(Specification):
         return value[0], value[1]
 
 
-def keyed(operations: Sequence[Operation], asking: AbstractSet[str], initial: State = None) -> bool:
+def is_keyed_history(operations: Sequence[Operation], asking: AbstractSet[str], initial: State = None) -> bool:
     """Return True if the operations use (key, value) pairs to address independent objects.
 
     `asking` holds the functions that take no argument on a single object, such as `read`.  If one of them is invoked with (key, None), the

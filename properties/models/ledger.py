@@ -32,10 +32,10 @@ from typing import NamedTuple
 from ..history import Operation, Outcome, Value, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError, call_of
 
-__all__ = ["Entry", "IssuanceLedger"]
+__all__ = ["IssuanceLedger", "LedgerEntry"]
 
 
-class Entry(NamedTuple):
+class LedgerEntry(NamedTuple):
     """A log entry for a document or a revocation.  `index` is None until an operation observes it."""
 
     kind: str
@@ -49,8 +49,8 @@ class _Entries:
 
     __slots__ = ("hashes", "issued", "listed", "places")
 
-    def __init__(self, entries: Iterable[Entry]) -> None:
-        self.listed: list[Entry] = []
+    def __init__(self, entries: Iterable[LedgerEntry]) -> None:
+        self.listed: list[LedgerEntry] = []
         self.places: dict[tuple[str, Value], int] = {}
         self.hashes: list[int] = [0]
         """`hashes[n]` is the hash of the first n entries."""
@@ -59,14 +59,14 @@ class _Entries:
         for entry in entries:
             self.add(entry)
 
-    def add(self, entry: Entry) -> None:
+    def add(self, entry: LedgerEntry) -> None:
         self.places[entry.kind, entry.request] = len(self.listed)
         self.listed.append(entry)
         self.hashes.append(hash((self.hashes[-1], entry)))
         self.issued.append(self.issued[-1] + (entry.kind == "issue"))
 
 
-class _Log(Sequence[Entry]):
+class _Log(Sequence[LedgerEntry]):
     """A ledger state: the first `length` items of a shared entry list.  No two entries have the same kind and request."""
 
     __slots__ = ("_entries", "_length")
@@ -81,7 +81,7 @@ class _Log(Sequence[Entry]):
     def __getitem__(self, place):  # type: ignore[no-untyped-def]  # takes an index or a slice
         return self._entries.listed[: self._length][place] if isinstance(place, slice) else self._entries.listed[range(self._length)[place]]
 
-    def __iter__(self) -> Iterator[Entry]:
+    def __iter__(self) -> Iterator[LedgerEntry]:
         return iter(self._entries.listed[: self._length])
 
     def __hash__(self) -> int:
@@ -105,7 +105,7 @@ class _Log(Sequence[Entry]):
         place = self._entries.places.get((kind, request))
         return place if place is not None and place < self._length else None
 
-    def followed_by(self, entry: Entry) -> _Log:
+    def followed_by(self, entry: LedgerEntry) -> _Log:
         """Return a new log with `entry` appended."""
         entries = self._entries if len(self._entries.listed) == self._length else _Entries(self)
         entries.add(entry)
@@ -266,10 +266,10 @@ def _append_entry(log: _Log, kind: str, request: Value, digest: Value, call: Cal
     position = log.find(kind, request)
     if position is None:
         if not call.known:
-            return log.followed_by(Entry(kind, request, digest, None))
+            return log.followed_by(LedgerEntry(kind, request, digest, None))
         refusal = _check_index_fits(log, len(log), request, call.result)
         # `_check_index_fits` checked the type
-        return refusal or log.followed_by(Entry(kind, request, digest, call.result))  # type: ignore[arg-type]
+        return refusal or log.followed_by(LedgerEntry(kind, request, digest, call.result))  # type: ignore[arg-type]
     if log[position].digest != digest:
         if not call.known:
             return log

@@ -20,7 +20,7 @@ import msgspec
 from ..history import Operation, Value, clients_of
 from ..specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 
-__all__ = ["FencedMutex", "OwnedMutex", "ReentrantMutex", "owned_by_process"]
+__all__ = ["FencedMutex", "OwnedMutex", "ReentrantMutex", "fill_in_lock_clients"]
 
 NOBODY = None
 
@@ -162,7 +162,7 @@ class FencedMutex(Specification):
         return other.function == "acquire" and _client(self, other) == _client(self, call)
 
 
-def owned_by_process(operations: Sequence[Operation], among: Sequence[Operation] = (), *, keyed: bool = False) -> list[Operation]:
+def fill_in_lock_clients(operations: Sequence[Operation], among: Sequence[Operation] = (), *, keyed: bool = False) -> list[Operation]:
     """Fill in each missing client argument with the operation's process, using the name that the process had first.
 
     `among` is the whole history if `operations` is only a part.  `keyed` means that arguments are (key, client) pairs.  If results name the

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 
-from ..history import Operation, Value, render, same, spelled
+from ..history import Operation, Value, equal_with_types, render, safe_repr
 from ..specification import Call, Impossible, Refusal, Specification, SpecificationError, State, UnknownFunctionError
 
-__all__ = ["GrowSet", "Set", "answer_of", "elements_of", "twice"]
+__all__ = ["GrowSet", "Set", "answer_of", "elements_of", "first_repeated_element"]
 
 
 @dataclass(frozen=True)
@@ -72,7 +72,7 @@ def answer_of(call: Call | Operation) -> bool | None:
     """
     result, argument = call.result, call.argument
     if isinstance(result, tuple) and isinstance(argument, tuple) and len(result) == len(argument) == 2 and type(result[1]) is bool:
-        return result[1] if result[0] == argument[0] and not same(result, argument) else None
+        return result[1] if result[0] == argument[0] and not equal_with_types(result, argument) else None
     if call.function == "contains":
         if isinstance(result, tuple) and len(result) == 2:
             result = result[1]
@@ -116,15 +116,15 @@ class GrowSet(Specification):
         shown = elements_of(call.result)
         seen = frozenset(shown)
         if len(seen) != len(shown):
-            return Impossible("the read shows {} twice", twice(shown))
+            return Impossible("the read shows {} twice", first_repeated_element(shown))
         if self.within is not None:
             seen &= self.within
         if seen == state:
             return state
-        missing = sorted(state - seen, key=spelled)
+        missing = sorted(state - seen, key=safe_repr)
         if missing:
             return Refusal("{} is in the set, and the read does not show it", missing[0])
-        return Refusal("{} is not in the set, and the read shows it", min(seen - state, key=spelled))
+        return Refusal("{} is not in the set, and the read shows it", min(seen - state, key=safe_repr))
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` adds an element that the read `call` still needs.  Nothing helps once the set has an element too many."""
@@ -140,7 +140,7 @@ class GrowSet(Specification):
         return call.function == "read"
 
 
-def twice(shown: Iterable[Value]) -> Value:
+def first_repeated_element(shown: Iterable[Value]) -> Value:
     """Return the first element that repeats an earlier one, or None."""
     seen = set()
     for element in shown:
@@ -159,5 +159,5 @@ def elements_of(result: Value) -> Sequence[Value]:
     if isinstance(result, tuple):
         return result
     if isinstance(result, frozenset) and isinstance(result, Iterable):
-        return sorted(result, key=spelled)
+        return sorted(result, key=safe_repr)
     raise SpecificationError(f"GrowSet: read returns all elements of the set, not {render(result)}")

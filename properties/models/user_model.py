@@ -22,7 +22,7 @@ from ..history import Operation, Outcome, Value, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from .independent import Independent
 
-__all__ = ["Guarded", "guarded", "misfit", "with_outcomes"]
+__all__ = ["Guarded", "check_outcome_types", "find_unusable_value", "guard_specification"]
 
 ALWAYS, SOMETIMES = 1000, 16
 """Evaluate each of the first `ALWAYS` steps twice, and after that one step in `SOMETIMES`."""
@@ -36,7 +36,7 @@ DEEPEST = 200
 Answer = TypeVar("Answer")
 
 
-def guarded(specification: Specification, operations: Sequence[Operation] = ()) -> Specification:
+def guard_specification(specification: Specification, operations: Sequence[Operation] = ()) -> Specification:
     """Wrap a user-written specification in `Guarded`, and return a built-in one unchanged.  `operations` are for error messages."""
     innermost = specification
     while type(innermost) is Independent:
@@ -45,7 +45,7 @@ def guarded(specification: Specification, operations: Sequence[Operation] = ()) 
     return specification if own or isinstance(specification, Guarded) else Guarded(specification, operations)
 
 
-def with_outcomes(operations: Iterable[Operation]) -> list[Operation]:
+def check_outcome_types(operations: Iterable[Operation]) -> list[Operation]:
     """Return the operations as a list, after checking that the first has an `Outcome` member.  Checkers compare outcomes by identity.
 
     Raises:
@@ -58,7 +58,7 @@ def with_outcomes(operations: Iterable[Operation]) -> list[Operation]:
     return given
 
 
-def misfit(operations: Sequence[Operation]) -> SpecificationError | None:
+def find_unusable_value(operations: Sequence[Operation]) -> SpecificationError | None:
     """Return an error for the first argument or result that is unhashable, NaN or nested too deeply.  Return None if there is none."""
     for operation in operations:
         for what, value in (("argument", operation.argument), ("result", operation.result)):
@@ -232,7 +232,7 @@ class Guarded(Specification):
             self._raise_failure(error, what, "" if call is None else f", {self._describe_step(state, call)}", self._find_operation(call))
 
     def _raise_failure(self, error: BaseException, what: str, when: str, about: Operation | None) -> NoReturn:
-        if isinstance(error, RecursionError) and (deep := misfit(self._operations)) is not None:
+        if isinstance(error, RecursionError) and (deep := find_unusable_value(self._operations)) is not None:
             raise deep from error  # the recursion came from comparing deeply nested values
         detail = f"{type(error).__name__}{f': {error!s:.500}' if str(error) else ''}"
         name = type(self._inner).__name__

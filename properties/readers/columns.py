@@ -17,7 +17,7 @@ from typing import overload
 
 from ..history import Complete, Event, History, Incident, Invoke, Observe, Operation, Outcome, Value
 
-__all__ = ["FAIL", "INFO", "INVOKE", "OK", "OTHER", "Columns", "Recorded"]
+__all__ = ["FAIL", "INFO", "INVOKE", "OK", "OTHER", "ColumnHistory", "Columns"]
 
 INVOKE, OK, FAIL, INFO, OTHER = range(5)
 """The kinds of event: an invocation, the three outcomes, and any other event."""
@@ -53,7 +53,7 @@ class Columns:
     invoked: bool = True
 
 
-class Recorded(History):
+class ColumnHistory(History):
     """A `History` backed by `Columns`, which must not be modified afterwards."""
 
     def __init__(self, columns: Columns) -> None:

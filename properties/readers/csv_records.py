@@ -34,7 +34,7 @@ from .field_roles import role_of
 from .intervals import are_spans, read_spans
 from .json_records import read_records
 
-__all__ = ["Header", "find_header", "read_table"]
+__all__ = ["CsvHeader", "find_header", "read_table"]
 
 SEPARATORS = ",;\t|"
 LONGEST_LINE = 1 << 24
@@ -51,7 +51,7 @@ LONGEST_NUMBER = 1000
 NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
 
 
-class Header(NamedTuple):
+class CsvHeader(NamedTuple):
     """A table's header: its zero-based line number, the separator, and the column names."""
 
     line: int
@@ -59,21 +59,21 @@ class Header(NamedTuple):
     names: tuple[str, ...]
 
 
-def find_header(head: bytes) -> Header | None:
+def find_header(head: bytes) -> CsvHeader | None:
     """Return the header in the first lines of a file, or None if the file is not a table of operations."""
     for number, line in enumerate(head.decode(errors="replace").splitlines()[:MOST_ABOVE]):
         for separator in SEPARATORS:
             names = tuple(name.strip() for name in next(csv.reader([line], delimiter=separator, skipinitialspace=True), []))
             roles = {role_of(name)[0] for name in names if name}
             if len(names) > 2 and "f" in roles and ({"call", "return"} <= roles or ("type" in names and "process" in roles)):
-                return Header(number, separator, names)
+                return CsvHeader(number, separator, names)
     return None
 
 
-class Table:
+class CsvTable:
     """An iterator over the rows of a table, as dictionaries.  `first` holds the first row, which is read ahead."""
 
-    def __init__(self, file: BinaryIO, header: Header, path: str) -> None:
+    def __init__(self, file: BinaryIO, header: CsvHeader, path: str) -> None:
         self._file = file
         self._header = header
         self._path = path
@@ -130,14 +130,14 @@ class Table:
 
 
 def read_table(
-    file: BinaryIO, header: Header, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
+    file: BinaryIO, header: CsvHeader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None
 ) -> History:
     """Read a history from a table.  See `read_history` for `gaps` and `ignored`, and `Recording` for `halt`.
 
     Raises:
         ReadError: A row is not an operation, or is inconsistent with earlier rows.
     """
-    table = Table(file, header, path)
+    table = CsvTable(file, header, path)
     if are_spans(table.first):
         return read_spans(table, path, ignored=ignored, halt=halt)
     return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt)

@@ -21,7 +21,7 @@ from ..history import Value
 from .columns import FAIL, INFO, INVOKE, OK, OTHER
 from .edn import TOKEN, atom
 from .events import is_usual
-from .field_names import Bystanders
+from .field_names import UnknownEdnFields
 from .rows import NO_ROWS, Rows, names, numbers, values
 
 __all__ = ["UNKNOWN", "Line", "Shapes", "plain_value"]
@@ -92,7 +92,7 @@ class Shapes:
     """The shapes seen so far, most recently used first.  `ignored` names the fields that the user declared irrelevant."""
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
-        self._unknown_fields = Bystanders(ignored)
+        self._unknown_fields = UnknownEdnFields(ignored)
         self._shapes: list[Shape] = []
         self._values: dict[bytes, Value] = {b"": None}
         self._names: dict[bytes, str] = {}

@@ -14,12 +14,12 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from ..history import Value
-from .field_names import ASKING, Strangers, simple
-from .field_roles import PARTS, SWAPS, Clock, Layout, argument_in, layout_of
+from .field_names import QUERY_FUNCTIONS, UnknownFields, normalize_field_name
+from .field_roles import PARTS, SWAPS, Clock, FieldLayout, argument_in, layout_of
 from .json_stream import value_of
 from .records import DETAIL, OWN, TRANSACTION, Recording
 
-__all__ = ["USUAL", "Events", "is_usual"]
+__all__ = ["USUAL", "EventTranslator", "is_usual"]
 
 USUAL = frozenset({"process", "type", "f", "value", "key", "error", "exception", "time", "index"})
 """The field names of a Jepsen event."""
@@ -31,7 +31,7 @@ ATOMS = frozenset({bool, float, int, str, type(None)})
 WHOLE = frozenset({int, type(None)})
 
 
-class Plan(NamedTuple):
+class TranslationPlan(NamedTuple):
     """How to translate records that have a given set of fields.
 
     Attributes:
@@ -41,14 +41,14 @@ class Plan(NamedTuple):
         others: The fields that have no role.
     """
 
-    layout: Layout
+    layout: FieldLayout
     names: dict[str, str]
     result: str | None
     others: tuple[str, ...]
 
 
 @lru_cache(1024)
-def _plan(fields: tuple[str, ...]) -> Plan:
+def _plan(fields: tuple[str, ...]) -> TranslationPlan:
     layout = layout_of({name: None for name in fields if name not in ("exception", "index") and not name.startswith(OWN)})
     # With an index, time fields other than `time` are not needed.
     roles = [role for role in RENAMED if role not in fields and not (role == "time" and "index" in fields)]
@@ -59,10 +59,10 @@ def _plan(fields: tuple[str, ...]) -> Plan:
     result = _field_for(layout, "result")
     parts = {name for role in PARTS if (name := layout[role]) is not None}
     known = {*names.values(), result, *parts}
-    return Plan(layout, names, result, tuple(name for name in fields if name not in USUAL | known and not name.startswith(OWN)))
+    return TranslationPlan(layout, names, result, tuple(name for name in fields if name not in USUAL | known and not name.startswith(OWN)))
 
 
-def _field_for(layout: Layout, role: str) -> str | None:
+def _field_for(layout: FieldLayout, role: str) -> str | None:
     """Return the field for a role.  Several candidates for the time give None instead of an error, because the time is optional."""
     try:
         return layout[role]
@@ -82,13 +82,13 @@ def is_usual(fields: tuple[str, ...]) -> bool:
     return not plan.names and plan.result is None and not plan.layout.in_parts
 
 
-class Events:
+class EventTranslator:
     """A translator of event records to Jepsen's field names.
 
     With `lenient`, which EDN uses, fields such as `from` or `old` are ignored unless the function needs them and has no `value`.
     """
 
-    def __init__(self, recording: Recording, strangers: Strangers, *, lenient: bool = False) -> None:
+    def __init__(self, recording: Recording, strangers: UnknownFields, *, lenient: bool = False) -> None:
         self._recording = recording
         self._unknown_fields = strangers
         self._lenient = lenient
@@ -138,7 +138,7 @@ class Events:
         self._recording.dated = self._clock.unit is not None
         self._recording.closed = False
 
-    def _add_value(self, form: dict[Value, Value], plan: Plan, record: Mapping[Any, object]) -> None:
+    def _add_value(self, form: dict[Value, Value], plan: TranslationPlan, record: Mapping[Any, object]) -> None:
         """Set `form["value"]` to the argument or result, from whichever fields hold it."""
         function, layout = form.get("f"), plan.layout
         called = function if isinstance(function, str) else TRANSACTION
@@ -151,11 +151,11 @@ class Events:
         asked = self._recording.asked(str(form.get("process")))
         if form.get("type") == "invoke":
             self._unknown_fields.look(plan.result, record[plan.result], "invoke")
-        elif told is None or told == asked or (called.lower() not in ASKING and called != TRANSACTION):
+        elif told is None or told == asked or (called.lower() not in QUERY_FUNCTIONS and called != TRANSACTION):
             form["value"] = result
         elif told != result:
             self._unknown_fields.look(plan.result, result, None)
 
 
 def _has_parts(function: str) -> bool:
-    return simple(function) in SWAPS or function == "transfer"
+    return normalize_field_name(function) in SWAPS or function == "transfer"

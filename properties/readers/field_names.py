@@ -17,11 +17,21 @@ from contextlib import suppress
 from .errors import ReadError
 
 __all__ = [
-    "ANSWERS", "ASKING", "FUNCTIONS", "GIVEN", "LOOKED_AT", "PROCESSES", "TIMES", "Bystanders", "Strangers", "refuse_other_keys",
-    "refuse_other_names", "simple",
+    "ANSWERS",
+    "FUNCTIONS",
+    "GIVEN",
+    "PROCESSES",
+    "QUERY_FUNCTIONS",
+    "SNIFF_BYTES",
+    "TIMES",
+    "UnknownEdnFields",
+    "UnknownFields",
+    "normalize_field_name",
+    "refuse_other_keys",
+    "refuse_other_names",
 ]  # fmt: skip
 
-LOOKED_AT = 1 << 16
+SNIFF_BYTES = 1 << 16
 """The number of bytes at the start of a file that are searched for misnamed fields."""
 
 GIVEN = frozenset(
@@ -39,7 +49,7 @@ ANSWERS = frozenset(
 PROCESSES = frozenset({"client", "clientid", "proc", "processid", "session", "sessionid", "thread", "threadid", "worker", "workerid"})
 FUNCTIONS = frozenset({"action", "cmd", "command", "fn", "func", "function", "kind", "method", "op", "operation", "optype"})
 TIMES = frozenset({"at", "t", "timens", "timestamp", "tns", "ts", "walltime"})
-"""Alternative names for the value, result, process, function and time fields, in the form that `simple` returns."""
+"""Alternative names for the value, result, process, function and time fields, in the form that `normalize_field_name` returns."""
 
 VALUES = GIVEN | {
     "body", "content", "contents", "elements", "found", "inputs", "items", "messages", "msgs", "return", "returned", "returns",
@@ -50,7 +60,7 @@ VALUES = GIVEN | {
 CLIENTS = PROCESSES | {"actor", "c", "caller", "cid", "conn", "connection", "id", "node", "p", "pid", "tid", "user", "who"}
 """Field names that may hold the process.  They are too ambiguous to translate, but worth suggesting in an error."""
 
-ASKING = frozenset({"contains", "dequeue", "drain", "generate", "get", "poll", "pop", "read"})
+QUERY_FUNCTIONS = frozenset({"contains", "dequeue", "drain", "generate", "get", "poll", "pop", "read"})
 """Query functions, which are called for their result."""
 
 METADATA = TIMES | {
@@ -100,7 +110,7 @@ SIGNIFICANT = OBJECTS | DENYING | GRANTING
 EMPTY: tuple[object, ...] = (None, "", [], (), {})
 
 
-def simple(name: object) -> str:
+def normalize_field_name(name: object) -> str:
     """Normalize a field name, so that `client_id`, `client-id` and `clientId` are equal."""
     return str(name).lower().replace("_", "").replace("-", "").rstrip("?")
 
@@ -117,7 +127,7 @@ def refuse_other_keys(records: Iterable[object], path: str) -> None:
     if not isinstance(first, dict) or "type" not in first:
         return
     for key, names in (("process", CLIENTS), ("f", FUNCTIONS)):
-        found = [] if key in first else [str(name) for name in first if simple(name) in names]
+        found = [] if key in first else [str(name) for name in first if normalize_field_name(name) in names]
         if found:
             where = f"is it in the field {' or '.join(found)}?"
             raise ReadError(f"an operation has no {key}; {where} Call it {key}, or leave that out if it is something else", path)
@@ -138,7 +148,7 @@ def refuse_other_names(silent: Collection[str], records: Iterable[object], path:
         for record in records:
             if not isinstance(record, dict):
                 continue
-            fields = {name: None for name, one in record.items() if _is_value(simple(name), one)}
+            fields = {name: None for name, one in record.items() if _is_value(normalize_field_name(name), one)}
             function = record.get("f")
             if record.get("type") in silent:
                 found.update(fields)
@@ -159,7 +169,7 @@ def refuse_other_names(silent: Collection[str], records: Iterable[object], path:
         raise ReadError(what, path)
 
 
-class Strangers:
+class UnknownFields:
     """A collector of the unknown fields that could affect the verdict, except the `ignored` ones."""
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
@@ -171,7 +181,7 @@ class Strangers:
     def is_harmless(self, name: str) -> bool:
         """Return True if the field is ignored or its name marks it as metadata."""
         if name not in self._harmless:
-            plain = simple(name)
+            plain = normalize_field_name(name)
             self._harmless[name] = name in self.ignored or plain in METADATA or DURATION.fullmatch(plain) is not None
         return self._harmless[name]
 
@@ -179,7 +189,7 @@ class Strangers:
         """Inspect value `one` of an unknown field.  `kind` is the record's type, or None for a one-record operation."""
         if one in EMPTY or name in self.found or self.is_harmless(name):
             return
-        plain = simple(name)
+        plain = normalize_field_name(name)
         if one is True and (kind not in ("ok", None) or plain in AFFIRMING):
             return
         if plain in ID_FIELDS:
@@ -202,7 +212,7 @@ class Strangers:
             raise ReadError(f"{what} --ignore {','.join(self.found)}", path)
 
 
-class Bystanders(Strangers):
+class UnknownEdnFields(UnknownFields):
     """A collector of unknown fields for EDN, where extra fields are normal.
 
     It reports only fields that name one of several objects, and flags that contradict an `ok` outcome.
@@ -215,14 +225,14 @@ class Bystanders(Strangers):
     def is_harmless(self, name: str) -> bool:
         """Return True unless the field is known to matter and is not ignored."""
         if name not in self._harmless:
-            self._harmless[name] = name in self.ignored or simple(name) not in SIGNIFICANT
+            self._harmless[name] = name in self.ignored or normalize_field_name(name) not in SIGNIFICANT
         return self._harmless[name]
 
     def look(self, name: str, one: object, kind: object) -> None:
         """Inspect value `one` of an unknown field in a record of type `kind`."""
         if one is None or self.is_harmless(name):
             return
-        plain = simple(name)
+        plain = normalize_field_name(name)
         if self._objects.setdefault(name, one) != one if plain in OBJECTS else kind == "ok" and one is (plain in DENYING):
             self.found[name] = None
 
@@ -235,7 +245,7 @@ class Bystanders(Strangers):
         if self.found:
             name = next(iter(self.found))
             what = f"has several values, so it may name the operation's object: rename it to {roles} if it does"
-            if simple(name) not in OBJECTS:
+            if normalize_field_name(name) not in OBJECTS:
                 what = "suggests that an ok operation was refused or timed out: set its type to fail or info"
             raise ReadError(f"the field {name} {what}, or leave it out with --ignore {','.join(self.found)}", path)
 
@@ -246,7 +256,7 @@ def _is_answered(record: Mapping[object, object]) -> bool | None:
     if function == "txn" and isinstance(value, Sequence):
         read = [part[2] for part in value if isinstance(part, Sequence) and len(part) == 3 and part[0] == "r"]
         return any(one is not None for one in read) if read else None
-    return value is not None if function in ASKING else None
+    return value is not None if function in QUERY_FUNCTIONS else None
 
 
 def _is_value(name: str, one: object) -> bool:

@@ -13,12 +13,12 @@ from functools import cache, lru_cache
 from typing import Any
 
 from ..history import render
-from .field_names import ANSWERS, FUNCTIONS, GIVEN, PROCESSES, simple
+from .field_names import ANSWERS, FUNCTIONS, GIVEN, PROCESSES, normalize_field_name
 from .json_stream import value_of
 from .records import TRANSACTION
 from .timestamps import unit_of
 
-__all__ = ["SWAPS", "Clock", "Times", "argument_in", "endings", "layout_of", "role_of"]
+__all__ = ["SWAPS", "Clock", "Times", "argument_in", "layout_of", "parse_outcome", "role_of"]
 
 _NAMED = r"(ns|nanos|nanoseconds|us|micros|microseconds|ms|millis|milliseconds|s|sec|seconds)?"
 _UNIT = r"(?:time|ts|at)?" + _NAMED
@@ -75,14 +75,14 @@ FRACTION = re.compile(r"[.,](\d+)")
 @cache
 def role_of(name: str) -> tuple[str | None, int | None]:
     """Return a field's role or None, and the nanoseconds per unit if its name includes a time unit."""
-    plain = simple(name)
+    plain = normalize_field_name(name)
     for role, pattern in TIMES.items():
         if match := pattern.fullmatch(plain):
             return role, UNITS.get(match[1] or "")
     return next((role for role, names in NAMES.items() if plain == role or plain in names), None), None
 
 
-class Layout(dict[str, str | None]):
+class FieldLayout(dict[str, str | None]):
     """A lazy mapping from each role to the field that has it, or to None.
 
     Raises:
@@ -95,7 +95,7 @@ class Layout(dict[str, str | None]):
         for name in fields:
             self.named.setdefault(role_of(name)[0], []).append(name)
         self.in_parts = not self.named.keys().isdisjoint(PARTS)
-        self.in_list = [simple(name) in SEVERAL for name in self.named.get("value", ())] == [True]
+        self.in_list = [normalize_field_name(name) in SEVERAL for name in self.named.get("value", ())] == [True]
 
     def __missing__(self, role: str) -> str | None:
         names = self.named.get(role, [])
@@ -105,15 +105,15 @@ class Layout(dict[str, str | None]):
         return self[role]
 
 
-_layout = lru_cache(1024)(Layout)
+_layout = lru_cache(1024)(FieldLayout)
 
 
-def layout_of(record: Mapping[str, object]) -> Layout:
-    """Return the `Layout` of a record.  Layouts are cached, because most records have the same fields."""
+def layout_of(record: Mapping[str, object]) -> FieldLayout:
+    """Return the `FieldLayout` of a record.  Layouts are cached, because most records have the same fields."""
     return _layout((*record,))
 
 
-def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> object:
+def argument_in(record: Mapping[Any, object], layout: FieldLayout, function: str) -> object:
     """Return a record's argument.  Assemble it from `old` and `new` for a compare-and-set, and from `from` and `to` for a transfer.
 
     Raises:
@@ -125,7 +125,7 @@ def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> 
     if not layout.in_parts:
         return value
     parts = {role: record[name] for role in PARTS if (name := layout[role]) is not None}
-    if simple(function) in SWAPS and "old" in parts and ("new" in parts or value is not None):
+    if normalize_field_name(function) in SWAPS and "old" in parts and ("new" in parts or value is not None):
         return [parts["old"], parts.get("new", value)]
     if function == "transfer" and "from" in parts and "to" in parts:
         return {"from": parts["from"], "to": parts["to"], "amount": value}
@@ -136,7 +136,7 @@ def argument_in(record: Mapping[Any, object], layout: Layout, function: str) -> 
     return value
 
 
-def endings(record: Mapping[Any, object], layout: Layout) -> tuple[str | None, object]:
+def parse_outcome(record: Mapping[Any, object], layout: FieldLayout) -> tuple[str | None, object]:
     """Return a record's outcome (`ok`, `fail`, `info`, or None if unstated) and its error.
 
     Raises:
@@ -163,7 +163,7 @@ class Times:
         self._fractions = False
         self._unit: int | None = None
 
-    def of(self, record: Mapping[str, object], layout: Layout, role: str) -> float | None:
+    def of(self, record: Mapping[str, object], layout: FieldLayout, role: str) -> float | None:
         """Return a record's `call` or `return` time in the file's unit, or None.  `nanoseconds` converts it later.
 
         Raises:
@@ -192,7 +192,7 @@ class Times:
 
     def _parse_date(self, name: str, time: str) -> float:
         self._unit = UNITS["ns"]
-        return dated(name, time)
+        return parse_iso_date(name, time)
 
     def settle(self, first: float, last: float, count: int) -> None:
         """Infer the unit from the range of `count` timestamps, unless it is already known."""
@@ -223,10 +223,10 @@ class Clock:
         if time is None:
             return None
         if isinstance(time, bool) or not isinstance(time, int | float | str) or time != time or abs(float_of(time)) == float("inf"):
-            raise ValueError(no_time(name, time))
+            raise ValueError(invalid_time_message(name, time))
         unit = role_of(name)[1]
         if isinstance(time, str):
-            when, unit = dated(name, time), 1
+            when, unit = parse_iso_date(name, time), 1
         else:
             if unit is None:
                 unit = UNITS["s"] if isinstance(time, float) else self.unit
@@ -234,14 +234,14 @@ class Clock:
                 return int(time)
             when = int(time * unit)
         if self.unit is None and latest > 0:
-            raise ValueError(no_time(name, time))
+            raise ValueError(invalid_time_message(name, time))
         if self.unit not in (None, unit):
             raise ValueError(f"{name} is in another unit than the times before it")
         self.unit = unit
         return when
 
 
-def no_time(name: str, time: object) -> str:
+def invalid_time_message(name: str, time: object) -> str:
     """Return the error message for an invalid or inconsistent time."""
     what = f"the :{name} of an operation is a whole number of nanoseconds, and not {render(value_of(time))}"
     return f"{what}; in Python time.time_ns() is one"
@@ -252,7 +252,7 @@ def float_of(time: float | str) -> float:
     return 0.0 if isinstance(time, str) else time
 
 
-def dated(name: str, time: str) -> int:
+def parse_iso_date(name: str, time: str) -> int:
     """Convert an ISO 8601 date to nanoseconds since 1970.  A date without a time zone is in UTC.
 
     Raises:

@@ -8,16 +8,16 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import BinaryIO
 
-from .._support.gc_control import uncollected
+from .._support.gc_control import gc_disabled
 from ..history import History
 from .csv_records import find_header, read_table
 from .errors import ReadError
 from .jepsen import VECTOR, read_edn
 from .jepsen_log import is_log, read_log
 from .json_records import JSON_BEGINS, read_json
-from .jsonl import decode_history, lacks_header, looks_like_ours
+from .jsonl import decode_history, has_native_header, lacks_header
 from .records import NO_OPERATION
-from .streams import Told, open_stream, unpacked
+from .streams import Told, open_stream, wrap_decompressed
 from .timestamps import OrderError
 
 __all__ = ["decode", "line_of", "read_history"]
@@ -93,15 +93,15 @@ def decode(file: BinaryIO, name: str, *, gaps: bool = False) -> History:
     Raises:
         ReadError: See `read_history`.
     """
-    return _decode(unpacked(file, name), name, gaps=gaps)
+    return _decode(wrap_decompressed(file, name), name, gaps=gaps)
 
 
-@uncollected()
+@gc_disabled()
 def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collection[str] = (), halt: int | None = None) -> History:
     head = file.peek(SNIFFED)[:SNIFFED]
     if not head.strip():
         raise ReadError("the file begins with 64 kB of whitespace: not a history" if len(head) == SNIFFED else "the file is empty", name)
-    if looks_like_ours(head):
+    if has_native_header(head):
         return decode_history(file, name, halt=halt)
     if b"\0" in head:
         raise ReadError("this is a binary file, not a history", name)

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple, Protocol
 
 from ..history import History, Value, render
 from .errors import ReadError
-from .field_names import ASKING, Strangers
-from .field_roles import Times, argument_in, endings, layout_of, role_of
+from .field_names import QUERY_FUNCTIONS, UnknownFields
+from .field_roles import Times, argument_in, layout_of, parse_outcome, role_of
 from .json_stream import value_of
 from .records import NEMESIS, NO_OPERATION, TRANSACTION, Recording
 
@@ -29,7 +29,7 @@ __all__ = ["are_spans", "read_spans"]
 ROLES = "key, value, result or type"
 
 
-class Span(NamedTuple):
+class IntervalRecord(NamedTuple):
     """One parsed operation.  `line` is its line in the file, and `answers` is True if the record has a result field."""
 
     called: float
@@ -56,7 +56,7 @@ def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
     return bool(called) and (bool(returned) or "type" not in looked_at[0])
 
 
-class Records(Protocol):
+class IntervalSource(Protocol):
     """An iterable of records that tracks its position in the file."""
 
     @property
@@ -77,14 +77,14 @@ def _type_of(record: Mapping[str, object]) -> object:
     return None
 
 
-def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
+def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
     """Read a history from one-record operations.  See `read_history` for `ignored`, and `Recording` for `halt`.
 
     Raises:
         ReadError: A record is invalid, two operations of one process overlap, or no operation has a return time.
     """
-    times, strangers = Times(), Strangers(ignored)
-    spans: list[Span] = []
+    times, strangers = Times(), UnknownFields(ignored)
+    spans: list[IntervalRecord] = []
     for element in elements:
         for name in ignored:
             element.pop(name, None)
@@ -108,7 +108,7 @@ def read_spans(elements: Records, path: str, *, ignored: Collection[str] = (), h
         raise ReadError("no generate has a result: rename the field that holds it to result", path)
     # If a query function never has a result field, its value is the result.
     answering = {span.function for span in spans if span.answers}
-    asking = {span.function for span in spans if span.function.lower() in ASKING} - answering
+    asking = {span.function for span in spans if span.function.lower() in QUERY_FUNCTIONS} - answering
     spans = [span._replace(argument=None, result=span.argument) if span.function in asking else span for span in spans]
     spans.sort(key=lambda span: (span.called, span.called if span.returned is None else span.returned))
     if halt is not None and halt < len(spans):
@@ -150,7 +150,7 @@ def _flatten(record: dict[str, object]) -> dict[str, object]:
     return inner | {"result": told}
 
 
-def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int, str]]:
+def _events(spans: Sequence[IntervalRecord], path: str) -> Iterator[tuple[float, bool, int, str]]:
     """Yield (time, is a return, index into `spans`, process name) for each event, in order.
 
     Within an instant calls precede returns, except for one process that returns and calls again in that instant.
@@ -187,7 +187,7 @@ def _events(spans: Sequence[Span], path: str) -> Iterator[tuple[float, bool, int
         yield time, ends, place, names[place]
 
 
-def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Times) -> Span | None:
+def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Times) -> IntervalRecord | None:
     """Parse one record.  Return None for a record of the nemesis.
 
     Raises:
@@ -199,7 +199,7 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
         return None
     called, returned = times.of(record, layout, "call"), times.of(record, layout, "return")
     function, value, result = record.get(layout["f"]), record.get(layout["value"]), record.get(layout["result"])
-    ending, error = endings(record, layout)
+    ending, error = parse_outcome(record, layout)
     if called is None:
         raise ValueError("an operation needs the time of its call")
     if returned is not None and returned < called:
@@ -211,7 +211,7 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
         raise ValueError(f"an operation needs an f, the name of the function that was called{named}")  # noqa: TRY004  # callers catch ValueError
     if not isinstance(process, int | str | None):
         raise ValueError(f"a process is a number or a name, and not {render(value_of(process))}")  # noqa: TRY004  # as above
-    if function.lower() in ASKING and isinstance(result, dict):
+    if function.lower() in QUERY_FUNCTIONS and isinstance(result, dict):
         raise ValueError(f"the result of {function} is an object here: record only the returned value")
     value = argument_in(record, layout, function)
     answers = layout["result"] is not None
@@ -222,4 +222,4 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
     kind = ending or ("ok" if returned is not None else "info")
     name = f"unnamed {number + 1}" if process is None else str(process)
     key = value_of(record.get(layout["key"]))
-    return Span(called, returned, line, name, function, key, value_of(value), value_of(result), answers, kind, value_of(error))
+    return IntervalRecord(called, returned, line, name, function, key, value_of(value), value_of(result), answers, kind, value_of(error))

@@ -19,14 +19,14 @@ from ..history import History, Value, render
 from .edn import EdnReader, Form
 from .edn_fast import Shapes
 from .errors import ReadError
-from .events import Events
-from .field_names import LOOKED_AT, Bystanders, refuse_other_keys, refuse_other_names
-from .field_roles import no_time
+from .events import EventTranslator
+from .field_names import SNIFF_BYTES, UnknownEdnFields, refuse_other_keys, refuse_other_names
+from .field_roles import invalid_time_message
 from .records import ARGUMENT, DETAIL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, Recording
 from .rows import NO_ROWS, Rows
-from .values import error_told
+from .values import merge_error
 
-__all__ = ["VECTOR", "read_edn", "take"]
+__all__ = ["VECTOR", "add_operation_map", "read_edn"]
 
 VECTOR = re.compile(
     rb"""(?:[\s,]|;[^\n]*\n)*(\[(?:[\s,]|;[^\n]*\n)*)?\[[\s,]*(?:\d+|:?[\w.-]+|"[^"\n]*")[\s,]+:(?:invoke|ok|fail|info)[\s,]+:?\w"""
@@ -110,9 +110,9 @@ def read_edn(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored:
         ReadError: The text is not EDN, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
     recording = Recording(gaps=gaps, halt=halt)
-    head = file.peek(LOOKED_AT)[:LOOKED_AT]
-    strangers = Bystanders(ignored)
-    events = Events(recording, strangers, lenient=True)
+    head = file.peek(SNIFF_BYTES)[:SNIFF_BYTES]
+    strangers = UnknownEdnFields(ignored)
+    events = EventTranslator(recording, strangers, lenient=True)
     refuse_other_keys(_first_records(head, path), path)
     feed = Feed(file)
     vector = VECTOR.match(head)
@@ -137,7 +137,7 @@ def read_edn(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored:
 
 def _first_records(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
     """Yield the maps at the start of a file, with both their original and their standard field names."""
-    events = Events(Recording(), Bystanders(), lenient=True)
+    events = EventTranslator(Recording(), UnknownEdnFields(), lenient=True)
     for form in EdnReader(io.BytesIO(head), path):
         if isinstance(form, dict):
             yield form | events.named(form)
@@ -175,7 +175,7 @@ def _take_plain_lines(feed: Feed, reader: EdnReader, shapes: Shapes, recording: 
     return passed
 
 
-def _take_form(form: Form | None, reader: EdnReader, events: Events, recording: Recording) -> None:
+def _take_form(form: Form | None, reader: EdnReader, events: EventTranslator, recording: Recording) -> None:
     if isinstance(form, tuple) and 3 <= len(form) <= len(FIELDS) and form[1] in ("invoke", "ok", "fail", "info"):
         form = dict(zip(FIELDS, form, strict=False))
     if not isinstance(form, dict):
@@ -183,7 +183,7 @@ def _take_form(form: Form | None, reader: EdnReader, events: Events, recording: 
     if "process" not in form and "type" not in form and _has_field(form.items(), "valid?"):
         raise reader.error("these are the results of a check, not a history: use the history.edn in the same folder")
     try:
-        take(events.named(form), recording)
+        add_operation_map(events.named(form), recording)
     except ValueError as wrong:
         raise reader.error(str(wrong)) from None
 
@@ -194,7 +194,7 @@ def _has_field(pairs: Iterable[object], name: str) -> bool:
     return any(pair[0] == name or (isinstance(pair[1], tuple) and _has_field(pair[1], name)) for pair in inner)
 
 
-def take(form: Mapping[Value, Value], recording: Recording) -> None:
+def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None:
     """Validate an operation map that has standard field names, and add it to `recording`.
 
     Raises:
@@ -214,12 +214,12 @@ def take(form: Mapping[Value, Value], recording: Recording) -> None:
         raise ValueError(f"the :f of an operation is the name of a function, and not {render(function)}")  # noqa: TRY004  # as above
     time, index, error = form.get("time"), form.get("index"), form.get("error")
     if type(time) is not int and time is not None:
-        raise ValueError(no_time("time", time))
+        raise ValueError(invalid_time_message("time", time))
     if type(index) is not int and index is not None:
         raise ValueError(f"the :index of an operation is a whole number, and not {render(index)}")
     exception = form.get("exception")
     if exception is not None:
-        error = error_told(error, exception)
+        error = merge_error(error, exception)
     value = form.get("value")
     if own is None and process == NEMESIS:
         recording.disturb(kind, function, value, error, time, index, form.get(HOST), form.get(DETAIL))

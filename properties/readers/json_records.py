@@ -24,16 +24,16 @@ import msgspec
 from ..history import History, Value
 from .columns import FAIL, INFO, INVOKE, OK, OTHER
 from .errors import ReadError
-from .events import Events, is_usual
-from .field_names import LOOKED_AT, Strangers, refuse_other_keys, refuse_other_names
+from .events import EventTranslator, is_usual
+from .field_names import SNIFF_BYTES, UnknownFields, refuse_other_keys, refuse_other_names
 from .intervals import are_spans, read_spans
-from .jepsen import take
+from .jepsen import add_operation_map
 from .json_stream import LONGEST_LINE, Elements, first_elements
 from .jsonl import DEEPEST
 from .records import NEMESIS, NO_OPERATION, OWN, Recording
 from .rows import MISSING, NO_ROWS, PlainValue, Rows
 
-__all__ = ["JSON_BEGINS", "Records", "read_json", "read_records"]
+__all__ = ["JSON_BEGINS", "RecordSource", "read_json", "read_records"]
 
 JSON_BEGINS = re.compile(rb'\s*(?:\[\s*)?\{\s*"')
 
@@ -46,7 +46,7 @@ MOST_OTHERS = 64
 ROLES = "key, value or type"
 
 
-class Records(Protocol):
+class RecordSource(Protocol):
     """An iterable of records, such as array elements or table rows, that tracks its position in the file."""
 
     @property
@@ -65,7 +65,7 @@ def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored
     Raises:
         ReadError: The text is not JSON, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
-    head = file.peek(LOOKED_AT)[:LOOKED_AT]
+    head = file.peek(SNIFF_BYTES)[:SNIFF_BYTES]
     first = [*_readable(first_elements(head, path))]
     if are_spans(first):
         return read_spans(Elements(file.read(BLOCK), file, path), path, ignored=ignored, halt=halt)
@@ -78,26 +78,26 @@ def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored
         whole = False
     if not whole:
         return read_records(Elements(line, file, path), first, path, gaps=gaps, ignored=ignored, halt=halt)
-    recording, strangers = Recording(gaps=gaps, halt=halt), Strangers(ignored)
+    recording, strangers = Recording(gaps=gaps, halt=halt), UnknownFields(ignored)
     refuse_other_keys(_with_standard_names(first, ignored), path)
     Lines(recording, strangers, path).read(line, file)
     return _finish(recording, strangers, first, path)
 
 
 def read_records(
-    records: Records, first: Sequence[dict[str, object]], path: str, *, gaps: bool, ignored: Collection[str], halt: int | None
+    records: RecordSource, first: Sequence[dict[str, object]], path: str, *, gaps: bool, ignored: Collection[str], halt: int | None
 ) -> History:
     """Read a history from event records.  `first` holds the first few, which are searched for misnamed fields.
 
     Raises:
         ReadError: A record is not an operation, or is inconsistent with earlier ones.
     """
-    recording, strangers = Recording(gaps=gaps, halt=halt), Strangers(ignored)
+    recording, strangers = Recording(gaps=gaps, halt=halt), UnknownFields(ignored)
     refuse_other_keys(_with_standard_names(first, ignored), path)
-    events = Events(recording, strangers)
+    events = EventTranslator(recording, strangers)
     for element in records:
         try:
-            take(events.named(element), recording)
+            add_operation_map(events.named(element), recording)
         except ValueError as wrong:
             inner = _wrapper_field(element)
             what = f"this is not an operation; if the field {inner} lists them, save only that list" if inner else str(wrong)
@@ -105,7 +105,7 @@ def read_records(
     return _finish(recording, strangers, first, path)
 
 
-def _finish(recording: Recording, strangers: Strangers, first: Sequence[dict[str, object]], path: str) -> History:
+def _finish(recording: Recording, strangers: UnknownFields, first: Sequence[dict[str, object]], path: str) -> History:
     """Return the history, after checking that it is not empty and that no significant field was skipped."""
     if not recording.operations:
         raise ReadError(NO_OPERATION, path)
@@ -122,7 +122,7 @@ def _readable(elements: Iterable[dict[str, object]]) -> Iterator[dict[str, objec
 
 def _with_standard_names(elements: Iterable[dict[str, object]], ignored: Collection[str]) -> Iterator[dict[Any, object]]:
     """Yield the records without ignored fields, and with both their original and their standard field names."""
-    events = Events(Recording(), Strangers(ignored))
+    events = EventTranslator(Recording(), UnknownFields(ignored))
     for element in elements:
         yield {name: one for name, one in element.items() if name not in ignored} | events.named(element)
 
@@ -144,10 +144,10 @@ class Plain(msgspec.Struct, gc=False, forbid_unknown_fields=True):
 class Lines:
     """A reader of one-line JSON records that decodes plain blocks in bulk."""
 
-    def __init__(self, recording: Recording, strangers: Strangers, path: str) -> None:
+    def __init__(self, recording: Recording, strangers: UnknownFields, path: str) -> None:
         self._recording = recording
         self._unknown_fields = strangers
-        self._events = Events(recording, strangers)
+        self._events = EventTranslator(recording, strangers)
         self._path = path
         self._others: dict[str, bool] = {}
         """The extra fields seen so far, each mapped to whether its values need inspecting."""
@@ -243,7 +243,7 @@ class Lines:
         if len(line) >= LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", self._path, number)
         try:
-            take(self._events.named(_map_of(msgspec.json.decode(line))), self._recording)
+            add_operation_map(self._events.named(_map_of(msgspec.json.decode(line))), self._recording)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if line.strip():
                 raise ReadError(_describe_error(line, error), self._path, number) from None

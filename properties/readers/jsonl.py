@@ -25,12 +25,12 @@ from typing import BinaryIO, Literal
 
 import msgspec
 
-from .._support.atomic_write import write_whole
-from ..history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Outcome, Rules, Value, render
-from .columns import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
+from .._support.atomic_write import write_atomically
+from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
+from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError
 
-__all__ = ["decode_history", "encode_history", "looks_like_ours", "plain", "write_history"]
+__all__ = ["decode_history", "encode_history", "has_native_header", "to_json_value", "write_history"]
 
 FORMAT: Literal["killpoint-history"] = "killpoint-history"
 VERSION = 1
@@ -83,10 +83,10 @@ def write_history(history: Iterable[Event], path: str | Path) -> None:
         HistoryError: A value has an unsupported type.
         OSError: The file cannot be written.
     """
-    write_whole(path, [encode_history(history)])
+    write_atomically(path, [encode_history(history)])
 
 
-def looks_like_ours(head: bytes) -> bool:
+def has_native_header(head: bytes) -> bool:
     """Return True if the first line looks like the header of this format, in any version."""
     first = head[:LONGEST_HEADER].split(b"\n", 1)[0]
     return first.lstrip()[:1] == b"{" and b'"format"' in first and FORMAT.encode() in first
@@ -118,7 +118,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
     expected = _header(file, path).events
     decoder = msgspec.json.Decoder(Event)
     columns = Columns(indices=array("q"), numbers=[])
-    rules = Rules()
+    rules = HistoryValidator()
     slots: dict[str, int] = {}
     number = 1
     while line := file.readline(LONGEST_LINE):
@@ -147,7 +147,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
         raise ReadError("here begins the operation that was looked for", path, number)
     if expected is not None and expected != len(columns.kinds):
         raise ReadError(f"the header promises {expected} events and there are {len(columns.kinds)}: it seems to be truncated", path)
-    return Recorded(columns)
+    return ColumnHistory(columns)
 
 
 def _append_event(event: Event, columns: Columns, slots: dict[str, int]) -> None:
@@ -203,11 +203,11 @@ def _plain_event(event: Event) -> dict[str, object]:
     for name in event.__struct_fields__:
         value = getattr(event, name)
         if value is not None:
-            fields[name] = {key: plain(item) for key, item in value.items()} if isinstance(value, Mapping) else plain(value)
+            fields[name] = {key: to_json_value(item) for key, item in value.items()} if isinstance(value, Mapping) else to_json_value(value)
     return fields
 
 
-def plain(value: Value) -> object:
+def to_json_value(value: Value) -> object:
     """Convert a history value to one that JSON can encode.
 
     Raises:
@@ -224,11 +224,11 @@ def plain(value: Value) -> object:
     if isinstance(value, bytes):
         return {"$bytes": value.hex()}
     if isinstance(value, tuple | list):
-        return [plain(item) for item in value]
+        return [to_json_value(item) for item in value]
     if isinstance(value, Fraction):
         return {"$ratio": str(value)}
     if isinstance(value, msgspec.Struct):
-        return [plain(getattr(value, name)) for name in value.__struct_fields__]
+        return [to_json_value(getattr(value, name)) for name in value.__struct_fields__]
     raise HistoryError(f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written")
 
 

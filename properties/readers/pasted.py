@@ -9,7 +9,7 @@ from __future__ import annotations
 import io
 import re
 
-__all__ = ["Cleaned"]
+__all__ = ["CleanedStream"]
 
 BLOCK = 1 << 18
 LONGEST_STRING = 1 << 24
@@ -24,7 +24,7 @@ _CONTROL = re.compile(rb"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b
 _UNFINISHED = re.compile(rb"(?:\x1b[^\x1b]{0,255}|[\x80-\xff]+|\\+)\Z")
 
 
-class Cleaned(io.RawIOBase):
+class CleanedStream(io.RawIOBase):
     """A binary stream without the artefacts of pasting."""
 
     def __init__(self, stream: io.BufferedReader) -> None:

@@ -24,14 +24,14 @@ from typing import cast
 import msgspec
 
 from ..history import History, Incident, Value, render
-from .columns import FAIL, INFO, INVOKE, OK, OTHER, Columns, Recorded
+from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError, a, word
 from .repair_arguments import fill_in, is_missing
-from .repair_invocations import begin_early
-from .repair_processes import OWNED, Nameless
+from .repair_invocations import insert_invocations
+from .repair_processes import OWNED, SyntheticProcesses
 from .rows import MISSING, Rows
 from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, unit_of
-from .values import KEYED, argument_of, result_of, tells_more
+from .values import KEYED, argument_of, has_partial_result, result_of
 
 __all__ = [
     "ARGUMENT", "DETAIL", "HOST", "NANOSECONDS", "NEMESIS", "NO_OPERATION", "OWN", "PROCESS", "RESULT", "Recording",
@@ -86,7 +86,7 @@ class Recording:
         """The record types for which no value has been seen yet."""
         self._explicit_arguments: set[int] = set()
         """The slots of operations with an explicit `ARGUMENT` field, whose nil argument must not be filled in."""
-        self._nameless = Nameless()
+        self._nameless = SyntheticProcesses()
         self._columns = Columns(NANOSECONDS, times=cast("array[float]", array("q")))
 
     @property
@@ -184,7 +184,7 @@ class Recording:
                 raise ValueError(f"process {word(process)} ends {a(function)}, but what it invoked is {a(invoked)}")
             columns.kinds.append(ending)
             asked = columns.arguments[slot]
-            if ending == OK or tells_more(value, asked) or (value is not None and ending == INFO and is_missing(function, asked)):
+            if ending == OK or has_partial_result(value, asked) or (value is not None and ending == INFO and is_missing(function, asked)):
                 columns.results[slot] = result_of(function, key, value, asked)
             if ending == INFO:
                 del self._names[process]
@@ -289,7 +289,7 @@ class Recording:
             for slot, kind, value, result in zip(slots, kinds, values, told, strict=True):
                 if kind not in (FAIL, INFO) or value is None:
                     continue
-                if tells_more(value, arguments[slot]) or (kind == INFO and is_missing(columns.functions[slot], arguments[slot])):
+                if has_partial_result(value, arguments[slot]) or (kind == INFO and is_missing(columns.functions[slot], arguments[slot])):
                     results[slot] = result
         if rows.errors is not None:
             for slot, kind, error in zip(slots, kinds, rows.errors[start:stop], strict=True):
@@ -339,7 +339,7 @@ class Recording:
             raise ReadError(str(wrong), path) from None
         self._settle_times()
         if self._uninvoked:
-            begin_early(columns)
+            insert_invocations(columns)
         if self.closed and not self._numbered and len(set(columns.times)) > 1:  # constant timestamps carry no information
             close_intervals(columns)
         now = 0
@@ -355,7 +355,7 @@ class Recording:
         for place in _places_of_others(columns.kinds):
             slot = columns.slots[place]
             columns.others[slot] = msgspec.structs.replace(columns.others[slot], index=place, time=times[place] / NANOSECONDS)
-        return Recorded(columns)
+        return ColumnHistory(columns)
 
     def _settle_times(self) -> None:
         """Infer the unit of integer timestamps and convert them to nanoseconds."""

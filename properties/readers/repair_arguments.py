@@ -3,7 +3,8 @@
     {"process":0,"type":"invoke","f":"write"}
     {"process":0,"type":"ok","f":"write","value":3}
 
-This applies to the functions in `GIVING`.  The completion's value becomes the missing argument, unless another call of the function has an
+This applies to the functions in `NEEDS_ARGUMENT`.  The completion's value becomes the missing argument, unless another call of the function
+has an
 argument and returns something different.  An operation with an unknown outcome and no value in either record is an error: it may have
 written anything, so a correct read could look like a violation.
 """
@@ -15,15 +16,15 @@ from collections.abc import Set as AbstractSet
 from itertools import compress, repeat
 from operator import is_
 
-from ..history import Value, render, same
+from ..history import Value, equal_with_types, render
 from .columns import FAIL, OK, Columns
 from .errors import a, word
 
-__all__ = ["GIVING", "fill_in", "is_missing"]
+__all__ = ["NEEDS_ARGUMENT", "fill_in", "is_missing"]
 
 TRANSACTION = "txn"
 STORED = frozenset({"append", "put"})
-GIVING = STORED | {"add", "broadcast", "cas", "enqueue", "insert", "push", "remove", "set", "transfer", TRANSACTION, "write"}
+NEEDS_ARGUMENT = STORED | {"add", "broadcast", "cas", "enqueue", "insert", "push", "remove", "set", "transfer", TRANSACTION, "write"}
 """Functions that are meaningless without an argument."""
 
 ASKED_BY_KEY = frozenset({"delete", "get"})
@@ -34,7 +35,9 @@ DONE: tuple[Value, ...] = (True, "ok", "OK", "Ok")
 
 def is_missing(function: str, argument: Value) -> bool:
     """Return True if the function needs an argument and has none, or has only a key."""
-    return function.lower() in GIVING and (argument is None or (type(argument) is tuple and len(argument) == 2 and argument[1] is None))
+    return function.lower() in NEEDS_ARGUMENT and (
+        argument is None or (type(argument) is tuple and len(argument) == 2 and argument[1] is None)
+    )
 
 
 def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -> None:
@@ -49,7 +52,7 @@ def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -
         ValueError: An operation may have written an unrecorded value, or a result is ambiguous.
     """
     functions, arguments = columns.functions, columns.arguments
-    giving = {function for function in called if function.lower() in GIVING}
+    giving = {function for function in called if function.lower() in NEEDS_ARGUMENT}
     if not giving:
         return
     silent = {*compress(functions, map(is_, arguments, repeat(None)))}
@@ -75,7 +78,7 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
     if not late or any(results[slot] is not None and not _echoes(results[slot], arguments[slot]) for slot in given):
         return
     first = results[late[0]]
-    if not given and len(late) > 1 and any(all(same(results[slot], done) for slot in late) for done in DONE):
+    if not given and len(late) > 1 and any(all(equal_with_types(results[slot], done) for slot in late) for done in DONE):
         what = f"no {word(function)} has an argument, and each returned {render(first)}"
         raise ValueError(f"{what}: record the value when it is called")
     if function.lower() == "write" and all(arguments[slot] is None and _is_pair(results[slot]) for slot in late):
@@ -126,7 +129,9 @@ def _as_invoked(part: Value) -> Value:
 
 def _echoes(result: Value, argument: Value) -> bool:
     """Return True if the result only repeats the argument or its value part."""
-    return same(result, argument) or (isinstance(argument, tuple) and len(argument) == 2 and same(result, argument[1]))
+    return equal_with_types(result, argument) or (
+        isinstance(argument, tuple) and len(argument) == 2 and equal_with_types(result, argument[1])
+    )
 
 
 def _is_pair(value: Value) -> bool:

@@ -13,10 +13,10 @@ from array import array
 
 from .columns import INVOKE, OTHER, Columns
 
-__all__ = ["begin_early"]
+__all__ = ["insert_invocations"]
 
 
-def begin_early(columns: Columns) -> None:
+def insert_invocations(columns: Columns) -> None:
     """Insert the earliest possible invocation for each operation.  Cost: linear.
 
     The operations are reordered by invocation, but keep the ids that they got in order of completion.

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from ..history import Value
 
-__all__ = ["OWNED", "Nameless"]
+__all__ = ["OWNED", "SyntheticProcesses"]
 
 
 OWNED = frozenset({"acquire", "lock", "release", "renew", "unlock"})
 
 
-class Nameless:
+class SyntheticProcesses:
     """A source of synthetic process names.  `count` is the number of names issued."""
 
     def __init__(self) -> None:

@@ -22,9 +22,9 @@ from pathlib import Path
 from typing import BinaryIO, TypeAlias, cast
 
 from .errors import ReadError
-from .pasted import Cleaned
+from .pasted import CleanedStream
 
-__all__ = ["Told", "open_stream", "unpacked"]
+__all__ = ["Told", "open_stream", "wrap_decompressed"]
 
 Told: TypeAlias = Callable[[int, int], None]
 """A progress callback that receives the number of bytes read so far and the file's size."""
@@ -65,12 +65,12 @@ def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.Buffe
             if is_kind(mode):
                 raise ReadError(f"this is {kind}, not a file, so it cannot be read as a history; save what comes out of it to a file", name)
         with Path(path).open("rb", buffering=0) as file:
-            yield unpacked(file, name, told)
+            yield wrap_decompressed(file, name, told)
     except OSError as error:
         raise ReadError(f"cannot be read: {error.strerror or error}", name) from error
 
 
-def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None) -> io.BufferedReader:
+def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None) -> io.BufferedReader:
     """Wrap a seekable binary file as `open_stream` does.  Error messages call it `name`.
 
     Raises:
@@ -95,7 +95,7 @@ def unpacked(file: io.RawIOBase | BinaryIO, name: str, told: Told | None = None)
         raise ReadError("this is UTF-16 text: save it as UTF-8", name, 1)
     if head.startswith(BYTE_ORDER_MARK):
         stream.read(len(BYTE_ORDER_MARK))
-    return io.BufferedReader(Cleaned(stream), BLOCK)
+    return io.BufferedReader(CleanedStream(stream), BLOCK)
 
 
 def _packing(head: bytes) -> str:

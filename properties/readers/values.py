@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..history import Value, render
 
-__all__ = ["KEYED", "argument_of", "error_told", "result_of", "tells_more"]
+__all__ = ["KEYED", "argument_of", "has_partial_result", "merge_error", "result_of"]
 
 KEYED = frozenset({"get", "put", "append", "delete"})
 """The functions of a key-value store, which always have a key."""
@@ -41,7 +41,7 @@ def result_of(function: str, key: Value, value: Value, argument: Value) -> Value
     return value
 
 
-def tells_more(value: Value, argument: Value) -> bool:
+def has_partial_result(value: Value, argument: Value) -> bool:
     """Return True if the value of a failed or unknown completion must be kept.
 
     That is the case for log sends and polls, which may have partial results, and for transactions that did more than their invocation
@@ -52,7 +52,7 @@ def tells_more(value: Value, argument: Value) -> bool:
     return value[0][:1] in (("send",), ("poll",)) or (isinstance(argument, tuple) and value[0][:1] in MICRO and len(value) > len(argument))
 
 
-def error_told(error: Value, exception: Value) -> Value:
+def merge_error(error: Value, exception: Value) -> Value:
     """Combine Jepsen's `:error` and `:exception` fields into one error: the exception's class and the message."""
     via = _field(exception, "via")
     kind = _field(via[0], "type") if isinstance(via, tuple) and via else None

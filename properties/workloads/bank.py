@@ -16,8 +16,8 @@ from typing import ClassVar
 
 from ..history import FAIL, Operation, Value, render
 from ..verdict import Verdict
-from .findings import TOLD, Findings, counted, ended, listed
-from .shapes import field, malformed, mapping, whole
+from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion, join_with_and
+from .shapes import as_integer, as_mapping, field, malformed_error
 from .workload import Workload
 
 __all__ = ["Bank"]
@@ -68,10 +68,10 @@ class Bank(Workload):
             nil = [] if len(amounts) == len(balances) else [account for account, balance in balances.items() if balance is None]
             seen = sum(amounts)
             if total is None and not nil and not unexpected:
-                total, assumed = seen, f" (as the first read, {ended(read)}, shows)"
+                total, assumed = seen, f" (as the first read, {describe_completion(read)}, shows)"
             if rows and 0 < _positional_count(read) != rows:
                 kind = "missing-account" if len(balances) < rows else "unexpected-account"
-                self._note(findings, kind, read, f"shows {counted(len(balances), 'account')}, and the first read {rows}")
+                self._note(findings, kind, read, f"shows {count_noun(len(balances), 'account')}, and the first read {rows}")
             elif unexpected:
                 self._note(findings, "unexpected-account", read, f"shows an unknown account: {_format_accounts(unexpected)}")
             elif isinstance(read.result, tuple) and len(balances) < len(read.result):
@@ -83,52 +83,55 @@ class Bank(Workload):
                 self._note_total(findings, read, total, assumed, operations)
             elif not self.negative and amounts and min(amounts) < 0:
                 below = [f"{render(account)}: {balance}" for account, balance in balances.items() if balance is not None and balance < 0]
-                self._note(findings, "negative-balance", read, f"shows a negative balance: {listed(below[:TOLD])}")
-        return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')}, each with a total of {total}{assumed}")
+                self._note(findings, "negative-balance", read, f"shows a negative balance: {join_with_and(below[:MAX_DESCRIBED])}")
+        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
 
     def _balances(self, read: Operation) -> dict[Value, int | None]:
         result = read.result
-        accounts = mapping(result)
+        accounts = as_mapping(result)
         if accounts and {*map(type, accounts.values())} == {int}:
             return accounts  # type: ignore[return-value]  # all values are ints
         if accounts is None and isinstance(result, tuple):
             accounts = dict(enumerate(result))
         if accounts is None:
-            raise malformed(self.name, read, f"a read returns balances by account, not {render(result)}")
+            raise malformed_error(self.name, read, f"a read returns balances by account, not {render(result)}")
         balances: dict[Value, int | None] = {}
         for account, balance in accounts.items():
-            balances[account] = amount = whole(balance)
+            balances[account] = amount = as_integer(balance)
             if amount is None and balance is not None:
-                raise malformed(self.name, read, f"a balance is a whole number, not {render(balance)}")
+                raise malformed_error(self.name, read, f"a balance is a whole number, not {render(balance)}")
         return balances
 
     def _amount(self, transfer: Operation) -> int:
         argument = transfer.argument
         if isinstance(argument, tuple) and len(argument) == 3 and type(argument[2]) is int:
             return argument[2]
-        amount = whole(field(argument, "amount"))
+        amount = as_integer(field(argument, "amount"))
         if amount is None and isinstance(argument, tuple) and len(argument) == 3:
-            amount = whole(argument[2])
+            amount = as_integer(argument[2])
         if amount is None:
-            raise malformed(self.name, transfer, "the argument of a transfer is from, to and a whole amount")
+            raise malformed_error(self.name, transfer, "the argument of a transfer is from, to and a whole amount")
         return amount
 
     @staticmethod
     def _note(findings: Findings, kind: str, read: Operation, what: str) -> None:
-        findings.note(kind, lambda: f"{ended(read)} {what}", read)
+        findings.note(kind, lambda: f"{describe_completion(read)} {what}", read)
 
     def _note_total(
         self, findings: Findings, read: Operation, total: int, assumed: str, operations: Sequence[Operation]
     ) -> None:
-        if findings.counts["wrong-total"] >= TOLD:
+        if findings.counts["wrong-total"] >= MAX_DESCRIBED:
             findings.note("wrong-total", lambda: "", read)
             return
         seen = sum(balance for balance in self._balances(read).values() if balance is not None)
         transfers = (one for one in operations if one.function == "transfer" and one.outcome is not FAIL and _overlaps(one, read))
         half = [one for one in transfers if abs(self._amount(one)) == abs(seen - total)][:1]
-        hint = f"; {ended(half[0])} concurrently moved exactly the difference" if half else ""
+        hint = f"; {describe_completion(half[0])} concurrently moved exactly the difference" if half else ""
         findings.note(
-            "wrong-total", lambda: f"{ended(read)} shows a total of {seen}, and it must be {total}{assumed}{hint}", *half, read
+            "wrong-total",
+            lambda: f"{describe_completion(read)} shows a total of {seen}, and it must be {total}{assumed}{hint}",
+            *half,
+            read,
         )
 
 
@@ -145,4 +148,4 @@ def _overlaps(transfer: Operation, read: Operation) -> bool:
 
 
 def _format_accounts(accounts: Sequence[Value]) -> str:
-    return listed([render(account) for account in accounts[:TOLD]])
+    return join_with_and([render(account) for account in accounts[:MAX_DESCRIBED]])

@@ -19,8 +19,8 @@ import msgspec
 
 from ..history import FAIL, Operation, Value, render
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .shapes import collection, malformed
+from .findings import Findings, count_noun, describe_completion
+from .shapes import malformed_error, result_elements
 from .workload import Workload
 
 __all__ = ["CausalReverse"]
@@ -50,7 +50,7 @@ class CausalReverse(Workload):
         parts = _by_key(operations) if keyed else {None: operations}
         for part in parts.values():
             _KeyHistory(part, keyed=keyed).judge(findings)
-        return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} consistent with real time")
+        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} consistent with real time")
 
 
 def _is_keyed(operations: Sequence[Operation]) -> bool:
@@ -85,11 +85,11 @@ def _check_key(one: Operation) -> None:
     """Raise `SpecificationError` if an operation in a keyed history lacks its key."""
     asked, told = one.argument, one.result
     if not isinstance(asked, tuple) or len(asked) != 2:
-        raise malformed(CausalReverse.__name__, one, "it names no key, (key, value), though reads of this history do")
+        raise malformed_error(CausalReverse.__name__, one, "it names no key, (key, value), though reads of this history do")
     if one.function == "write" or not one.ok or told is None:
         return
     if not isinstance(told, tuple) or len(told) != 2 or told[0] != asked[0]:
-        raise malformed(CausalReverse.__name__, one, f"read returns its key and a collection of elements, not {render(told)}")
+        raise malformed_error(CausalReverse.__name__, one, f"read returns its key and a collection of elements, not {render(told)}")
 
 
 def _by_key(operations: Sequence[Operation]) -> Mapping[Value, list[Operation]]:
@@ -130,7 +130,7 @@ class _KeyHistory:
     def _elements(self, read: Operation) -> tuple[Value, ...]:
         if self._is_keyed:
             read = msgspec.structs.replace(read, result=self._strip_key(read.result))
-        return collection(CausalReverse.__name__, read)
+        return result_elements(CausalReverse.__name__, read)
 
     def judge(self, findings: Findings) -> None:
         """Record the violations of each read in `findings`."""
@@ -154,13 +154,21 @@ class _KeyHistory:
     def _note_unexpected(self, value: Value, read: Operation, findings: Findings) -> None:
         failed = self._failed.get(value)
         if failed is not None:
-            findings.note("aborted-read", lambda: f"{ended(read)} shows {render(value)}, which {ended(failed)} did not write", failed, read)
+            findings.note(
+                "aborted-read",
+                lambda: f"{describe_completion(read)} shows {render(value)}, which {describe_completion(failed)} did not write",
+                failed,
+                read,
+            )
         else:
-            findings.note("unexpected", lambda: f"{ended(read)} shows {render(value)}, which had not been written by then", read)
+            findings.note(
+                "unexpected", lambda: f"{describe_completion(read)} shows {render(value)}, which had not been written by then", read
+            )
 
 
 def _describe_reversal(read: Operation, last: Operation, missing: Operation) -> str:
     return (
-        f"{ended(read)} shows {render(last.argument)}, and not {render(missing.argument)}, though {ended(missing)} had ended "
-        f"before {ended(last)} began"
+        f"{describe_completion(read)} shows {render(last.argument)}, and not "
+        f"{render(missing.argument)}, though {describe_completion(missing)} had ended "
+        f"before {describe_completion(last)} began"
     )

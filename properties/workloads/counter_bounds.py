@@ -17,8 +17,8 @@ from typing import ClassVar
 from ..history import OK, Operation, render
 from ..models.counter import CHANGES, SIGNS, Counter
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .shapes import malformed, whole
+from .findings import Findings, count_noun, describe_completion
+from .shapes import as_integer, malformed_error
 from .workload import Workload, events
 
 __all__ = ["CounterBounds"]
@@ -71,29 +71,29 @@ class CounterBounds(Workload):
                 self._compare(one, least + before[0], most + before[1], findings, taken=least != self.initial)
         if findings:
             return findings.verdict()
-        return self._valid(f"{counted(reads, 'read')} within the bounds")
+        return self._valid(f"{count_noun(reads, 'read')} within the bounds")
 
     def _compare(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
-        value = whole(read.result)
+        value = as_integer(read.result)
         if value is None:
-            raise malformed(self.name, read, f"a read returns a whole number, not {render(read.result)}")
+            raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
         if value < low:
             findings.note("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
         elif value > high:
             findings.note("above-bounds", partial(_describe_too_high, read, high), read)
 
     def _amount(self, counter: Counter, operation: Operation) -> int:
-        amount = whole(counter.amount(operation.function, operation.argument))
+        amount = as_integer(counter.amount(operation.function, operation.argument))
         if amount is None:
-            raise malformed(self.name, operation, f"the argument of {operation.function} is a whole number")
+            raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")
         return amount
 
 
 def _describe_too_low(read: Operation, low: int, *, taken: bool) -> str:
     less = ", minus all possible decrements," if taken else ""
-    return f"{ended(read)} returned {render(read.result)}, and acknowledged operations{less} make it at least {low}"
+    return f"{describe_completion(read)} returned {render(read.result)}, and acknowledged operations{less} make it at least {low}"
 
 
 def _describe_too_high(read: Operation, high: int) -> str:
-    return f"{ended(read)} returned {render(read.result)}, and the operations invoked by then make it at most {high}"
+    return f"{describe_completion(read)} returned {render(read.result)}, and the operations invoked by then make it at most {high}"

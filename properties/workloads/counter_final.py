@@ -16,8 +16,8 @@ from typing import ClassVar
 from ..history import FAIL, OK, Operation, render
 from ..models.counter import CHANGES, SIGNS, Counter
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .shapes import malformed, whole
+from .findings import Findings, count_noun, describe_completion
+from .shapes import as_integer, malformed_error
 from .workload import Workload
 
 __all__ = ["CounterFinal"]
@@ -60,20 +60,20 @@ class CounterFinal(Workload):
             possible |= possible << abs(amount)
         findings = Findings(self.name, "wrong-sum")
         for read in reads:
-            value = whole(read.result)
+            value = as_integer(read.result)
             if value is None:
-                raise malformed(self.name, read, f"a read returns a whole number, not {render(read.result)}")
+                raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
             if not low <= value <= high or (high - low <= WIDEST and not possible >> (value - low) & 1):
                 findings.note("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
-        return findings.verdict() if findings else self._valid(f"{counted(len(reads), 'read')} of what was added")
+        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} of what was added")
 
     def _amount(self, operation: Operation) -> int:
-        amount = whole(Counter().amount(operation.function, operation.argument))
+        amount = as_integer(Counter().amount(operation.function, operation.argument))
         if amount is None:
-            raise malformed(self.name, operation, f"the argument of {operation.function} is a whole number")
+            raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")
         return amount
 
 
 def _describe_wrong_sum(read: Operation, low: int, high: int) -> str:
     sums = f"{low}" if low == high else f"some sum from {low} to {high}, because some changes have unknown outcomes"
-    return f"{ended(read)} returned {render(read.result)} after the last change, and what was added makes {sums}"
+    return f"{describe_completion(read)} returned {render(read.result)} after the last change, and what was added makes {sums}"

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from .._support.time_format import moments, spans, timed
+from .._support.time_format import format_intervals, format_time_pairs, has_timestamps
 from ..history import INFO, Operation
-from ..linearizability.explanation import aligned
+from ..linearizability.explanation import align_columns
 from ..verdict import Evidence, Status, Verdict
 
-__all__ = ["Findings", "began", "counted", "ended", "listed"]
+__all__ = ["Findings", "count_noun", "describe_completion", "describe_invocation", "join_with_and"]
 
-TOLD = 5
+MAX_DESCRIBED = 5
 """The maximum number of violations described per kind."""
 
 
@@ -38,7 +38,7 @@ class Findings:
 
     def wants(self, kind: str) -> bool:
         """Return True if the next violation of this kind will be described and not only counted."""
-        return len(self._examples[kind]) < TOLD
+        return len(self._examples[kind]) < MAX_DESCRIBED
 
     def __bool__(self) -> bool:
         return any(self.counts.values())
@@ -52,7 +52,7 @@ class Findings:
         lines = [*(instead or _table(operations)), *(one for one, _operations, _instead in examples[1:])]
         more = self.counts[kind] - len(examples)
         lines += [f"and {more} more of this kind"] if more else []
-        lines += [f"also {other}, {counted(self.counts[other], 'time')}: {self._examples[other][0][0]}" for other in found[1:]]
+        lines += [f"also {other}, {count_noun(self.counts[other], 'time')}: {self._examples[other][0][0]}" for other in found[1:]]
         others = f" ({self.counts[kind]} of this kind)" if self.counts[kind] > 1 else ""
         evidence = Evidence(kind, tuple(lines), tuple(one.id for one in operations))
         return Verdict(self.name, Status.INVALID, f"{kind}: {sentence}{others}", evidence)
@@ -62,36 +62,37 @@ def _table(operations: Sequence[Operation]) -> list[str]:
     """Format operations as aligned rows in invocation order, such as `c1 read()   4 s .. 5.2 s   -> (17,)`."""
     rows = []
     ordered = sorted(operations, key=lambda one: one.invoked)
-    for one, span in zip(ordered, spans(ordered), strict=True):
+    for one, span in zip(ordered, format_intervals(ordered), strict=True):
         called, _arrow, end = one.describe().partition(" -> ")
         rows.append((called, span, f"-> {end}"))
-    return aligned(rows)
+    return align_columns(rows)
 
 
-def ended(operation: Operation) -> str:
+def describe_completion(operation: Operation) -> str:
     """Describe an operation with its completion, such as `c3's add (operation 12, ok at 4.2 s)`."""
     how = "outcome unknown" if operation.outcome is INFO else operation.outcome.value
     return f"{operation.who}'s {operation.function} (operation {operation.id}, {how}{_at(operation, operation.completed_at)})"
 
 
-def began(operation: Operation) -> str:
+def describe_invocation(operation: Operation) -> str:
     """Describe an operation with its invocation, such as `c1's read (operation 40, begun at 9 s)`."""
     when = _at(operation, operation.invoked_at)
     return f"{operation.who}'s {operation.function} (operation {operation.id}{', begun' + when if when else ''})"
 
 
 def _at(operation: Operation, time: float | None) -> str:
-    if time is None or not timed([operation]):
+    if time is None or not has_timestamps([operation]):
         return ""
-    return f" at {moments((operation.invoked_at, operation.completed_at or 0.0), (time, time))[1][0]}"  # same precision as `spans`
+    # same precision as `format_intervals`
+    return f" at {format_time_pairs((operation.invoked_at, operation.completed_at or 0.0), (time, time))[1][0]}"
 
 
-def counted(number: int, thing: str) -> str:
+def count_noun(number: int, thing: str) -> str:
     """Return a count with its noun, such as `1 read` or `3 reads`."""
     return f"{number} {thing}{'' if number == 1 else 's'}"
 
 
-def listed(parts: Iterable[str]) -> str:
+def join_with_and(parts: Iterable[str]) -> str:
     """Join phrases as `a`, `a and b` or `a, b and c`."""
     *most, last = parts
     return f"{', '.join(most)} and {last}" if most else last

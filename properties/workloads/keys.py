@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from .._support.batch_monitor import Collecting
+from .._support.batch_monitor import BatchMonitor
 from ..consistency import SessionGuarantee
 from ..history import Operation, Value, render
 from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .findings import counted
+from .findings import count_noun
 from .workload import Workload
 
 __all__ = ["ByKey"]
@@ -44,7 +44,7 @@ class ByKey:
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
         lasting = self.each.lasting if isinstance(self.each, Workload) else frozenset()
-        return Collecting(self, growth=2, for_good=lambda verdict: verdict.evidence is not None and verdict.evidence.kind in lasting)
+        return BatchMonitor(self, growth=2, for_good=lambda verdict: verdict.evidence is not None and verdict.evidence.kind in lasting)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each key's operations and return the overall verdict.
@@ -74,7 +74,7 @@ class ByKey:
         if not verdicts:
             return Verdict(self.name, Status.VALID, "there are no operations to judge"), ()
         key, first = next(iter(verdicts.items()))
-        reason = f"each of {counted(len(verdicts), 'key')} by itself; key {render(key)}: {first.reason}"
+        reason = f"each of {count_noun(len(verdicts), 'key')} by itself; key {render(key)}: {first.reason}"
         return Verdict(self.name, Status.VALID, reason), parts
 
     def _summarize(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:

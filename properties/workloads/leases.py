@@ -27,14 +27,14 @@ from itertools import islice
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
-from .._support.batch_monitor import Collecting
-from .._support.gc_control import uncollected
-from .._support.time_format import moment
+from .._support.batch_monitor import BatchMonitor
+from .._support.gc_control import gc_disabled
+from .._support.time_format import format_timestamp
 from ..history import OK, Operation, Value, clients_of, render
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict
-from .findings import Findings, counted, ended
-from .shapes import malformed, mapping
+from .findings import Findings, count_noun, describe_completion
+from .shapes import as_mapping, malformed_error
 from .workload import Workload, events
 
 __all__ = ["Lease"]
@@ -81,7 +81,7 @@ class Lease(Workload):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return Collecting(self, growth=2, for_good=self._for_good, whole=True)
+        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.
@@ -93,7 +93,7 @@ class Lease(Workload):
         chosen = [one for one in given if one.function in self.functions]
         if not chosen:
             return super().judge(())
-        with uncollected():
+        with gc_disabled():
             return self._judged(chosen, clients_of(given))
 
     def _judged(self, operations: Sequence[Operation], clients: Mapping[str, str] = {}) -> Verdict:
@@ -132,21 +132,21 @@ class Lease(Workload):
         if grants and endless == grants:
             why = "how long it lasts (set duration for all grants)" if timed else "when, as the history has no times"
             if not tokens:
-                return self._unknown(f"none of {counted(grants, 'grant')} says {why}, and none has a token")
-            return self._unknown(f"tokens rise and old ones are refused, but none of {counted(grants, 'grant')} says {why}")
+                return self._unknown(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
+            return self._unknown(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
         rising = "; tokens rise and old ones are refused" if tokens else ""
-        return self._valid(f"{counted(grants, 'grant')}, no two known to overlap{some}{rising}")
+        return self._valid(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
     def _call(self, one: Operation, process: str) -> _Call:
         argument, result = one.argument, one.result if one.outcome is OK else None
         if one.function == "write" and isinstance(argument, tuple) and argument and type(argument[0]) is int:
             return _Call(None, None, argument[0], None, None)
-        asked = mapping(argument) or {}
+        asked = as_mapping(argument) or {}
         if one.function == "write":
             token = _first(asked, TOKEN) if asked else argument[0] if isinstance(argument, tuple) and argument else argument
             return _Call(None, _first(asked, LEASE) if asked else None, self._number(one, token), None, None)
-        told = mapping(result) or {}
+        told = as_mapping(result) or {}
         client = asked.get("client") if asked else argument
         duration: Value = None
         if told:
@@ -169,7 +169,7 @@ class Lease(Workload):
         if isinstance(value, bool | str):
             return None
         if not isinstance(value, int | float):
-            raise malformed(self.name, one, f"tokens and times must be numbers, not {render(value)}")
+            raise malformed_error(self.name, one, f"tokens and times must be numbers, not {render(value)}")
         return value
 
     def _until(self, one: Operation, call: _Call) -> float | None:
@@ -251,10 +251,23 @@ class _Lease:
     def _compare(self, one: Operation, call: _Call, token: float, before: _Token | None, findings: Findings) -> None:
         owner, first = self._owners.setdefault(token, (call.client, one))
         if owner != call.client:
-            told = partial("token {} was given to {} by {} and to {} by {}".format, token, owner, ended(first), call.client, ended(one))
+            told = partial(
+                "token {} was given to {} by {} and to {} by {}".format,
+                token,
+                owner,
+                describe_completion(first),
+                call.client,
+                describe_completion(one),
+            )
             findings.note("token-reused", told, first, one)
         elif before is not None and (token < before.token or (token == before.token and not self._may_keep_token(one, call, before))):
-            told = partial("{} got token {}, and {} had got {} before".format, ended(one), token, ended(before.operation), before.token)
+            told = partial(
+                "{} got token {}, and {} had got {} before".format,
+                describe_completion(one),
+                token,
+                describe_completion(before.operation),
+                before.token,
+            )
             findings.note("token-not-rising", told, before.operation, one)
         if self.given is None or token > self.given.token:
             self.given = _Token(token, one, call.client)
@@ -272,8 +285,10 @@ class _Lease:
             return
         newer = next((seen for seen in before if seen is not None and seen.token > call.token), None)
         if newer is not None:
-            then = ended(newer.operation)
-            told = partial("{} was accepted with token {}, after {} with {}".format, ended(one), call.token, then, newer.token)
+            then = describe_completion(newer.operation)
+            told = partial(
+                "{} was accepted with token {}, after {} with {}".format, describe_completion(one), call.token, then, newer.token
+            )
             findings.note("stale-token", told, newer.operation, one)
         if self.written is None or call.token > self.written.token:
             self.written = _Token(call.token, one, None)
@@ -285,4 +300,7 @@ def _first(fields: Mapping[Value, Value], names: Sequence[str]) -> Value:
 
 
 def _describe_overlap(other: Operation, client: Value, end: float, one: Operation, holder: Value) -> str:
-    return f"{ended(one)} gave the lease to {holder}, while {client} has it from {ended(other)} at least until {moment(end)}"
+    return (
+        f"{describe_completion(one)} gave the lease to {holder}, while {client} has it from "
+        f"{describe_completion(other)} at least until {format_timestamp(end)}"
+    )

@@ -22,8 +22,8 @@ from typing import Any, ClassVar, TypeAlias
 from ..history import FAIL, OK, Operation, Value, render
 from ..specification import SpecificationError
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .shapes import malformed
+from .findings import Findings, count_noun, describe_completion
+from .shapes import malformed_error
 from .workload import Workload
 
 __all__ = ["LongFork"]
@@ -83,13 +83,13 @@ class LongFork(Workload):
         if findings:
             return findings.verdict()
         for key, others in again.items():
-            both = f"{ended(writes[key])} and {ended(next(iter(others.values())))}"
+            both = f"{describe_completion(writes[key])} and {describe_completion(next(iter(others.values())))}"
             return self._unknown(f"{render(key)} is written twice, by {both}: a read does not say which came first")
         if not enough:
             return self._unknown(f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)")
         if not reads:
             return self._unknown("nothing was ever read")
-        return self._valid(f"{counted(reads, 'read')} that agree on an order of the writes")
+        return self._valid(f"{count_noun(reads, 'read')} that agree on an order of the writes")
 
     def _add_read(
         self, read: Operation, groups: dict[Keys, States], values: dict[Value, Value], early: list[tuple[Operation, Value, Value]]
@@ -112,7 +112,7 @@ class LongFork(Workload):
             groups.setdefault(tuple([part[1] for part in told]), {}).setdefault(shown, read)
 
     def _malformed_read(self, read: Operation) -> SpecificationError:
-        return malformed(self.name, read, "a read returns its micro-operations with what they read")
+        return malformed_error(self.name, read, "a read returns its micro-operations with what they read")
 
     def _write(self, operation: Operation) -> tuple[Value, Value] | None:
         """Return the key and value of a write, or None for a read.
@@ -129,7 +129,7 @@ class LongFork(Workload):
                 return None
             if len(asked) == 1 and isinstance(part, tuple) and len(part) == 3 and part[0] in ("w", "append"):
                 return part[1], part[2]
-        raise malformed(self.name, operation, "a transaction is either one write, (w, key, value), or reads only, (r, key, nil)")
+        raise malformed_error(self.name, operation, "a transaction is either one write, (w, key, value), or reads only, (r, key, nil)")
 
     @staticmethod
     def _check_written(
@@ -146,9 +146,14 @@ class LongFork(Workload):
             return
         what, culprit = f"{render(key)} = {render(value)}", failed.get((key, value))
         if culprit is not None:
-            findings.note("aborted-read", lambda: f"{ended(read)} shows {what}, which {ended(culprit)} did not write", culprit, read)
+            findings.note(
+                "aborted-read",
+                lambda: f"{describe_completion(read)} shows {what}, which {describe_completion(culprit)} did not write",
+                culprit,
+                read,
+            )
         else:
-            findings.note("unexpected", lambda: f"{ended(read)} shows {what}, which had not been written by then", read)
+            findings.note("unexpected", lambda: f"{describe_completion(read)} shows {what}, which had not been written by then", read)
 
 
 Keys: TypeAlias = tuple[Value, ...]
@@ -261,4 +266,4 @@ def _is_read(told: Any) -> bool:
 
 def _fork_text(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
     x, y = (min(map(render, keys)) for keys in (first, second))
-    return f"{ended(one)} shows {x} and not {y}, and {ended(other)} shows {y} and not {x}"
+    return f"{describe_completion(one)} shows {x} and not {y}, and {describe_completion(other)} shows {y} and not {x}"

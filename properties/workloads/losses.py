@@ -14,13 +14,13 @@ from dataclasses import dataclass
 
 from ..history import Operation, Value, render
 from ..linearizability.specialized.result import NEVER
-from .findings import Findings, began, counted, ended
+from .findings import Findings, count_noun, describe_completion, describe_invocation
 
-__all__ = ["Loss", "first_without", "note_lost"]
+__all__ = ["ElementLoss", "first_without", "note_lost"]
 
 
 @dataclass(frozen=True)
-class Loss:
+class ElementLoss:
     """The history of a missing element.  `seen` indexes the reads that contain it, and `gone` is the first read that misses it."""
 
     element: Value
@@ -32,14 +32,14 @@ class Loss:
     def lost(self) -> str:
         """Describe an element that never reappeared."""
         later = len(self.reads) - self.gone - 1
-        return self._until_gone() + (f" and from the {counted(later, 'read')} after it" if later else "")
+        return self._until_gone() + (f" and from the {count_noun(later, 'read')} after it" if later else "")
 
     def stale(self) -> str:
         """Describe an element that was missing from one read but present in a later one."""
         if not bisect_left(self.seen, self.gone):
-            gone, later = began(self.reads[self.gone]), began(self.reads[self._reappearance()])
+            gone, later = describe_invocation(self.reads[self.gone]), describe_invocation(self.reads[self._reappearance()])
             return f"element {render(self.element)} {self._known()}, but is missing from {gone}, and first seen by {later}"
-        return f"{self._until_gone()}, and seen again by {began(self.reads[self._reappearance()])}"
+        return f"{self._until_gone()}, and seen again by {describe_invocation(self.reads[self._reappearance()])}"
 
     def operations(self) -> list[Operation]:
         """Return the operations that show the loss: the add, the reads that saw the element around the gap, and the first miss."""
@@ -53,12 +53,16 @@ class Loss:
         return [*([add] if add is not None else []), *shown, *after, gone]
 
     def _known(self) -> str:
-        return f"was added by {ended(self.add)}" if self.add is not None else "has an add of unknown outcome"
+        return f"was added by {describe_completion(self.add)}" if self.add is not None else "has an add of unknown outcome"
 
     def _until_gone(self) -> str:
         times = bisect_left(self.seen, self.gone)
-        shown = f"seen by {counted(times, 'read')}, last {began(self.reads[self.seen[times - 1]])}" if times else "seen by no read"
-        return f"element {render(self.element)} {self._known()}, {shown}, and missing from {began(self.reads[self.gone])}"
+        shown = (
+            f"seen by {count_noun(times, 'read')}, last {describe_invocation(self.reads[self.seen[times - 1]])}"
+            if times
+            else "seen by no read"
+        )
+        return f"element {render(self.element)} {self._known()}, {shown}, and missing from {describe_invocation(self.reads[self.gone])}"
 
     def _reappearance(self) -> int:
         """Return the index of the first read after `gone` that contains the element, or -1."""
@@ -90,5 +94,5 @@ def note_lost(
     reads = reads[: reads.index(final) + 1]
     seen = [number for number, read in enumerate(reads) if element in shown(read)]
     known = bisect_right([read.invoked for read in reads], add.completed or 0)
-    loss = Loss(element, add, reads, seen, max(known, seen[-1] + 1 if seen else 0))
+    loss = ElementLoss(element, add, reads, seen, max(known, seen[-1] + 1 if seen else 0))
     findings.note("lost", loss.lost, *loss.operations())

@@ -21,9 +21,9 @@ from typing import ClassVar, NamedTuple
 from ..history import FAIL, Operation, Value, render
 from ..linearizability.specialized.result import NEVER
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
+from .findings import Findings, count_noun, describe_completion
 from .losses import note_lost
-from .shapes import collection, field, malformed, mapping, whole
+from .shapes import as_integer, as_mapping, field, malformed_error, result_elements
 from .workload import Workload
 
 __all__ = ["Monotonic"]
@@ -77,7 +77,7 @@ class Monotonic(Workload):
         final = max(reads, key=lambda one: one.completed or 0)
         there: set[int] = set()
         for read in reads:
-            stamps, values, groups = self._columns(read, collection(self.name, read))
+            stamps, values, groups = self._columns(read, result_elements(self.name, read))
             if groups or not _is_increasing(stamps, values):
                 rows = zip(stamps, values, groups or repeat(None, len(stamps)), strict=True)
                 self._check_order(read, [_Row(*row) for row in rows], findings)
@@ -96,18 +96,18 @@ class Monotonic(Workload):
                     note_lost(value, one, reads, final, self._values, findings)
         if findings:
             return findings.verdict()
-        return self._valid(f"{counted(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows")
+        return self._valid(f"{count_noun(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows")
 
     def _has_bare_values(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
         """Return True if a bare number passed to `add` is the row's value, and not something else such as a sequence number."""
         for one in adds:
-            given = whole(one.argument)
+            given = as_integer(one.argument)
             if given is not None and one.ok and _any_value(one.result) not in (None, given):
                 return False
-        return all(whole(row) is not None for read in reads for row in collection(self.name, read)[:1])
+        return all(as_integer(row) is not None for read in reads for row in result_elements(self.name, read)[:1])
 
     def _values(self, read: Operation) -> list[int]:
-        return self._columns(read, collection(self.name, read))[1]
+        return self._columns(read, result_elements(self.name, read))[1]
 
     def _columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
         """Return the rows' timestamps, values and, if `by` is set, groups."""
@@ -132,18 +132,18 @@ class Monotonic(Workload):
         return stamps, values, groups
 
     def _row(self, read: Operation, place: int, row: Value) -> _Row:
-        if (value := whole(row)) is not None:
+        if (value := as_integer(row)) is not None:
             return _Row(place, value, None)
         timestamp = group = None
         if isinstance(row, tuple) and len(row) == 2 and not isinstance(row[0], tuple):
-            value, timestamp = whole(row[0]), row[1]
-        elif fields := mapping(row):
-            value = whole(fields["val"] if "val" in fields else fields.get("value"))
+            value, timestamp = as_integer(row[0]), row[1]
+        elif fields := as_mapping(row):
+            value = as_integer(fields["val"] if "val" in fields else fields.get("value"))
             timestamp = next((fields[name] for name in TIMESTAMP if name in fields), None)
             group = None if self.by is None else fields.get(self.by)
         stamp = _timestamp(timestamp)
         if value is None or stamp is None:
-            raise malformed(self.name, read, f"{render(row)} is not a row: it needs an integer value and a timestamp (val and sts)")
+            raise malformed_error(self.name, read, f"{render(row)} is not a row: it needs an integer value and a timestamp (val and sts)")
         return _Row(stamp, value, group)
 
     @staticmethod
@@ -186,7 +186,7 @@ def _added_value(add: Operation, bare: bool) -> int | None:
     if (given := _argument_value(add, bare)) is not None or not add.ok:
         return given
     # A result that differs from the argument may be a timestamp or a row count.
-    returned = whole(add.result)
+    returned = as_integer(add.result)
     return returned if _any_value(add.argument) in (None, returned) else None
 
 
@@ -197,15 +197,15 @@ def _argument_value(add: Operation, bare: bool) -> int | None:
 
 def _any_value(value: Value) -> int | None:
     """Return the value of a row or a bare integer, or None."""
-    return number if (number := whole(value)) is not None else _row_value(value)
+    return number if (number := as_integer(value)) is not None else _row_value(value)
 
 
 def _row_value(value: Value) -> int | None:
     """Return the value of a row given as a map or pair, or None for anything else."""
-    if (named := whole(field(value, "val", "value"))) is not None:
+    if (named := as_integer(field(value, "val", "value"))) is not None:
         return named
     pair = isinstance(value, tuple) and len(value) == 2 and not isinstance(value[0], tuple)
-    return whole(value[0]) if pair and isinstance(value, tuple) else None
+    return as_integer(value[0]) if pair and isinstance(value, tuple) else None
 
 
 def _is_increasing(stamps: Sequence[int | Decimal], values: Sequence[int]) -> bool:
@@ -231,14 +231,15 @@ def _timestamp(value: Value) -> int | Decimal | None:
 
 def _describe_decrease(read: Operation, earlier: _Row, later: _Row) -> str:
     return (
-        f"{ended(read)} shows {later.value} with timestamp {later.timestamp}, after {earlier.value} with timestamp {earlier.timestamp}: "
+        f"{describe_completion(read)} shows {later.value} with timestamp "
+        f"{later.timestamp}, after {earlier.value} with timestamp {earlier.timestamp}: "
         "the values go backwards"
     )
 
 
 def _describe_duplicate(read: Operation, one: _Row, other: _Row) -> str:
-    return f"{ended(read)} shows {one.value} twice, with timestamps {one.timestamp} and {other.timestamp}"
+    return f"{describe_completion(read)} shows {one.value} twice, with timestamps {one.timestamp} and {other.timestamp}"
 
 
 def _describe_aborted(read: Operation, value: int, add: Operation) -> str:
-    return f"{ended(read)} shows {value}, which {ended(add)} did not add"
+    return f"{describe_completion(read)} shows {value}, which {describe_completion(add)} did not add"

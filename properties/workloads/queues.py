@@ -17,8 +17,8 @@ from typing import ClassVar
 
 from ..history import FAIL, Operation, Value, render
 from ..verdict import Verdict
-from .findings import TOLD, Findings, began, counted, ended
-from .shapes import collection
+from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion, describe_invocation
+from .shapes import result_elements
 from .workload import Workload
 
 __all__ = ["TotalQueue"]
@@ -59,10 +59,12 @@ class TotalQueue(Workload):
         if findings:
             return findings.verdict()
         if missing:
-            return self._unknown(f"{counted(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}")
+            return self._unknown(
+                f"{count_noun(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}"
+            )
         if not any(one.function == "enqueue" for one in operations):
             return self._valid("nothing was enqueued, and nothing came out")
-        again = f", {counted(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
+        again = f", {count_noun(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
         return self._valid(f"every acknowledged element came out{again}")
 
     def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
@@ -112,7 +114,7 @@ class TotalQueue(Workload):
 
     def _elements(self, operation: Operation) -> tuple[Value, ...]:
         if operation.function == "drain":
-            return collection(self.name, operation)
+            return result_elements(self.name, operation)
         return () if operation.result is None else (operation.result,)
 
     @staticmethod
@@ -120,14 +122,17 @@ class TotalQueue(Workload):
         if failed is not None:
             findings.note(
                 "aborted-read",
-                lambda: f"element {render(value)} came out with {ended(dequeue)}, but {ended(failed)} did not put it in",
+                lambda: (
+                    f"element {render(value)} came out with {describe_completion(dequeue)}, but "
+                    f"{describe_completion(failed)} did not put it in"
+                ),
                 failed,
                 dequeue,
             )
         else:
             findings.note(
                 "unexpected",
-                lambda: f"element {render(value)} came out with {ended(dequeue)}, but had not been enqueued by then",
+                lambda: f"element {render(value)} came out with {describe_completion(dequeue)}, but had not been enqueued by then",
                 dequeue,
             )
 
@@ -143,8 +148,8 @@ class TotalQueue(Workload):
         most = "at most " if any(one.pending for one in put) else ""
         findings.note(
             "duplicate",
-            lambda: f"element {render(value)} came out {counted(taken, 'time')}, last with {ended(dequeue)}, "
-            f"and had been put in {most}{counted(len(put), 'time')} by then",
+            lambda: f"element {render(value)} came out {count_noun(taken, 'time')}, last with {describe_completion(dequeue)}, "
+            f"and had been put in {most}{count_noun(len(put), 'time')} by then",
             *before,
             dequeue,
         )
@@ -157,23 +162,23 @@ class TotalQueue(Workload):
         after = sum(end > since for end in came)
         if not after:
             never = "did not come out after that" if came else "never came out"
-            return f"element {render(value)} was put in by {ended(enqueue)} and {never}{doubt}"
-        times = f"was put in {counted(put, 'time')} and came out {counted(after, 'time')}"
-        return f"from {ended(enqueue)} on element {render(value)} {times}{doubt}"
+            return f"element {render(value)} was put in by {describe_completion(enqueue)} and {never}{doubt}"
+        times = f"was put in {count_noun(put, 'time')} and came out {count_noun(after, 'time')}"
+        return f"from {describe_completion(enqueue)} on element {render(value)} {times}{doubt}"
 
 
 def _explain_missing(missing: int, pending: Sequence[Operation]) -> str:
     """Return how the `pending` operations could account for `missing` elements, or "" if they cannot."""
     drain = next((one for one in pending if one.function == "drain"), None)
     if drain is not None:
-        return f"{began(drain)}, whose outcome is unknown, may have taken any number"
+        return f"{describe_invocation(drain)}, whose outcome is unknown, may have taken any number"
     if missing <= len(pending):
-        return f"{counted(len(pending), 'dequeue')} whose outcome is unknown may have taken as many"
+        return f"{count_noun(len(pending), 'dequeue')} whose outcome is unknown may have taken as many"
     return ""
 
 
 def _list_missing(missing: Sequence[Operation]) -> str:
     """List the first few missing elements and their enqueues."""
-    parts = [f"{render(one.argument)}, put in by {ended(one)}" for one in missing[:TOLD]]
-    return "; ".join([*parts, *([f"and {len(missing) - TOLD} more"] if len(missing) > TOLD else [])])
+    parts = [f"{render(one.argument)}, put in by {describe_completion(one)}" for one in missing[:MAX_DESCRIBED]]
+    return "; ".join([*parts, *([f"and {len(missing) - MAX_DESCRIBED} more"] if len(missing) > MAX_DESCRIBED else [])])
 

@@ -13,8 +13,8 @@ from typing import ClassVar
 
 from ..history import Operation, Value, render
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .shapes import malformed
+from .findings import Findings, count_noun, describe_completion
+from .shapes import malformed_error
 from .workload import Workload
 
 __all__ = ["SequentialInserts"]
@@ -45,14 +45,16 @@ class SequentialInserts(Workload):
             return findings.verdict()
         if not reads:
             return self._unknown("nothing was ever read")
-        return self._valid(f"{counted(len(reads), 'read')}, each of which found what was inserted before anything that it found")
+        return self._valid(f"{count_noun(len(reads), 'read')}, each of which found what was inserted before anything that it found")
 
     def _found(self, read: Operation) -> tuple[Value, ...]:
         result = read.result
         if isinstance(result, tuple) and len(result) == 2 and isinstance(result[1], tuple):
             return result[1]
-        raise malformed(self.name, read, f"a read returns its group and what it found there, (g, (last, ..., first)), not {render(result)}")
+        raise malformed_error(
+            self.name, read, f"a read returns its group and what it found there, (g, (last, ..., first)), not {render(result)}"
+        )
 
 
 def _describe_miss(read: Operation, later: Value) -> str:
-    return f"{ended(read)} found {render(later)}, and then not what had been inserted before it"
+    return f"{describe_completion(read)} found {render(later)}, and then not what had been inserted before it"

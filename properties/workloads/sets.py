@@ -23,9 +23,9 @@ from typing import ClassVar, NamedTuple
 from ..history import FAIL, Operation, Value, render
 from ..linearizability.specialized.result import NEVER
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
-from .losses import Loss, first_without, note_lost
-from .shapes import collection
+from .findings import Findings, count_noun, describe_completion
+from .losses import ElementLoss, first_without, note_lost
+from .shapes import result_elements
 from .workload import Workload
 
 __all__ = ["SetFinal", "SetFull"]
@@ -67,20 +67,22 @@ class _Adds:
         if failed is not None:
             findings.note(
                 "aborted-read",
-                lambda: f"element {render(element)} is in {ended(read)}, but {ended(failed)} did not add it",
+                lambda: f"element {render(element)} is in {describe_completion(read)}, but {describe_completion(failed)} did not add it",
                 failed,
                 read,
             )
         else:
             when = "only added later" if element in self.began else "never added"
-            findings.note("unexpected", lambda: f"element {render(element)} is in {ended(read)} and was {when}", read)
+            findings.note("unexpected", lambda: f"element {render(element)} is in {describe_completion(read)} and was {when}", read)
 
 
 def _note_repeated(read: Operation, elements: Sequence[Value], findings: Findings) -> None:
     """Record each element that a read contains more than once."""
     for element, times in Counter(elements).items():
         if times > 1:
-            findings.note("duplicate", partial("element {} is {} times in {}".format, render(element), times, ended(read)), read)
+            findings.note(
+                "duplicate", partial("element {} is {} times in {}".format, render(element), times, describe_completion(read)), read
+            )
 
 
 @dataclass(frozen=True)
@@ -102,7 +104,7 @@ class SetFinal(Workload):
             return self._unknown("the set was never read, so its contents are unknown")
         final = max(reads, key=lambda one: one.completed or 0)
         assert final.completed is not None
-        shown = collection(self.name, final)
+        shown = result_elements(self.name, final)
         there = set(shown)
         findings = Findings(self.name, "lost", "unexpected", "aborted-read", "duplicate")
         adds = _Adds(operations)
@@ -113,15 +115,15 @@ class SetFinal(Workload):
             if (add.completed or 0) > final.invoked:
                 late += 1
                 continue
-            note_lost(element, add, reads, final, partial(collection, self.name), findings)
+            note_lost(element, add, reads, final, partial(result_elements, self.name), findings)
         if len(there) < len(shown):
             _note_repeated(final, shown, findings)
         for element in dict.fromkeys(shown):
             adds.judge(final, element, findings)
         if findings:
             return findings.verdict()
-        besides = f"; {counted(late, 'add')} ended only after the final read had begun" if late else ""
-        return self._valid(f"the final read holds all {counted(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
+        besides = f"; {count_noun(late, 'add')} ended only after the final read had begun" if late else ""
+        return self._valid(f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
 
 
 @dataclass(frozen=True)
@@ -164,29 +166,29 @@ class SetFull(Workload):
                 missing = -1  # a read that began before the element was known may miss it
             last = seen[-1] if seen else -1
             if missing > last:
-                loss = Loss(element, add, reads, seen, max(first, last + 1))
+                loss = ElementLoss(element, add, reads, seen, max(first, last + 1))
                 findings.note("lost", loss.lost, *loss.operations())
             elif last > missing:
                 stable += 1
                 if missing >= 0:
                     stale += 1
                     if self.linearizable:
-                        loss = Loss(element, add, reads, seen, first_without(seen, first))
+                        loss = ElementLoss(element, add, reads, seen, first_without(seen, first))
                         findings.note("stale", loss.stale, *loss.operations())
             else:
                 unread += 1
         if findings:
             return findings.verdict()
-        never = f"{counted(unread, 'element')} never read after being known" if unread else ""
+        never = f"{count_noun(unread, 'element')} never read after being known" if unread else ""
         if not stable:
             return self._unknown(f"no element was read after it was known to be there{f': {never}' if never else ''}")
-        notes = [f"{counted(stale, 'element')} missing from a read for a while, which is allowed"] if stale else []
+        notes = [f"{count_noun(stale, 'element')} missing from a read for a while, which is allowed"] if stale else []
         notes += [never] if never else []
-        return self._valid(f"{counted(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
+        return self._valid(f"{count_noun(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
 
     def _index_reads(self, reads: Sequence[Operation], adds: _Adds, findings: Findings) -> Mapping[Value, _Sightings]:
         """Return the reads that contain each element, and record duplicate and impossible elements."""
-        collections = [collection(self.name, read) for read in reads]
+        collections = [result_elements(self.name, read) for read in reads]
         times: Counter[Value] = Counter()
         for read, elements in zip(reads, collections, strict=True):
             distinct = dict.fromkeys(elements)

@@ -11,16 +11,16 @@ from collections.abc import Mapping
 from ..history import Operation, Value, render
 from ..specification import SpecificationError
 
-__all__ = ["collection", "field", "malformed", "mapping", "whole"]
+__all__ = ["as_integer", "as_mapping", "field", "malformed_error", "result_elements"]
 
 
-def malformed(name: str, operation: Operation, what: str) -> SpecificationError:
+def malformed_error(name: str, operation: Operation, what: str) -> SpecificationError:
     """Return an error that names the checker, the malformed operation and its defect."""
     message = f"{name}: operation {operation.id} of process {operation.process}, {operation.called()}: {what}"
     return SpecificationError(message).about(operation)
 
 
-def mapping(value: Value) -> dict[Value, Value] | None:
+def as_mapping(value: Value) -> dict[Value, Value] | None:
     """Return `value` as a dict, or None if it is not a map."""
     if isinstance(value, tuple):
         for pair in value:
@@ -44,7 +44,7 @@ def field(value: Value, *names: str) -> Value:
     return next((found[name] for name in names if name in found), None)
 
 
-def collection(name: str, operation: Operation) -> tuple[Value, ...]:
+def result_elements(name: str, operation: Operation) -> tuple[Value, ...]:
     """Return the operation's result as a tuple of elements.  None counts as empty.
 
     Raises:
@@ -59,10 +59,10 @@ def collection(name: str, operation: Operation) -> tuple[Value, ...]:
         return tuple(sorted(result, key=repr))
     if isinstance(result, list):
         return tuple(result)
-    raise malformed(name, operation, f"{operation.function} returns a collection of elements, not {render(result)}")
+    raise malformed_error(name, operation, f"{operation.function} returns a collection of elements, not {render(result)}")
 
 
-def whole(value: Value) -> int | None:
+def as_integer(value: Value) -> int | None:
     """Return `value` as an int, or None if it is not a whole number.  Fractions are excluded because their sums have rounding errors."""
     if type(value) is int:
         return value

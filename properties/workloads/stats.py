@@ -16,7 +16,7 @@ from ..history import OK, Operation, Outcome
 from ..refusals import refused
 from ..specification import SpecificationError
 from ..verdict import Verdict
-from .findings import Findings, counted
+from .findings import Findings, count_noun
 from .workload import Workload
 
 __all__ = ["Stats", "UnhandledErrors", "error_class"]
@@ -58,7 +58,7 @@ class Stats(Workload):
             if not by_end[OK] and function not in self.hopeless:
                 findings.note("never-ok", partial(_describe_never_ok, function, by_end), first[function])
         summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:LISTED])
-        return findings.verdict() if findings else self._valid(f"{counted(len(operations), 'operation')}: {summary}")
+        return findings.verdict() if findings else self._valid(f"{count_noun(len(operations), 'operation')}: {summary}")
 
 
 def _format_outcomes(by_end: dict[Outcome, int]) -> str:
@@ -103,7 +103,9 @@ class UnhandledErrors(Workload):
                 return findings.verdict()
         if not ordered:
             return self._valid("no operation ended with an error of unknown consequence")
-        summary = "; ".join(f"{kind} {counted(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:LISTED])
+        summary = "; ".join(
+            f"{kind} {count_noun(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:LISTED]
+        )
         more = f"; and {len(ordered) - LISTED} more kinds" if len(ordered) > LISTED else ""
         return self._valid(f"operations of unknown outcome ended with {summary}{more}")
 

@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from ..history import Operation, Value, render
 from ..verdict import Verdict
-from .findings import Findings, counted, ended
+from .findings import Findings, count_noun, describe_completion
 from .workload import Workload
 
 __all__ = ["UniqueIds"]
@@ -38,8 +38,8 @@ class UniqueIds(Workload):
                 findings.note("duplicate-id", partial(_describe_duplicate, earlier, one), earlier, one)
         if findings:
             return findings.verdict()
-        return self._valid(f"{counted(len(first), 'id')}, all different" if first else "no call was given an id")
+        return self._valid(f"{count_noun(len(first), 'id')}, all different" if first else "no call was given an id")
 
 
 def _describe_duplicate(earlier: Operation, later: Operation) -> str:
-    return f"id {render(later.result)} was given to {ended(earlier)} and to {ended(later)}"
+    return f"id {render(later.result)} was given to {describe_completion(earlier)} and to {describe_completion(later)}"

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import ClassVar
 
-from .._support.batch_monitor import Collecting
-from .._support.gc_control import uncollected
+from .._support.batch_monitor import BatchMonitor
+from .._support.gc_control import gc_disabled
 from ..history import FAIL, OK, Operation
-from ..models.user_model import with_outcomes
+from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
 from ..verdict import Monitor, Status, Verdict
 
@@ -45,7 +45,7 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return Collecting(self, growth=2, for_good=self._for_good)
+        return BatchMonitor(self, growth=2, for_good=self._for_good)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.
@@ -59,13 +59,13 @@ class Workload(ABC):
         Raises:
             SpecificationError: An operation is malformed, or its function is in `unfit`.
         """
-        given = with_outcomes(operations)
+        given = check_outcome_types(operations)
         self.refuse_unfit(given)
         chosen = [one for one in given if self.functions is None or one.function in self.functions]
         chosen.sort(key=attrgetter("invoked"))
         if not chosen:
             return Verdict(self.name, Status.VALID, "there are no operations to judge")
-        with uncollected():
+        with gc_disabled():
             return self._judged(chosen)
 
     def refuse_unfit(self, operations: Iterable[Operation]) -> None:

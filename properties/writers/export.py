@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ..history import Complete, History, HistoryError, Invoke, Observe
 
-__all__ = ["Export", "ExportError", "number_processes", "renumbered", "unseen"]
+__all__ = ["Export", "ExportError", "common_loss_notes", "number_processes", "renumbering_notes"]
 
 SHOWN = 6
 LONGEST_NUMBER = 18
@@ -45,7 +45,7 @@ def _is_number(name: str) -> bool:
     return name.isascii() and name.isdigit() and len(name) <= LONGEST_NUMBER and (name == "0" or name[0] != "0")
 
 
-def renumbered(numbers: dict[str, int]) -> list[str]:
+def renumbering_notes(numbers: dict[str, int]) -> list[str]:
     """Return a note that lists the processes whose number differs from their name, if there are any."""
     given = [f"{name} is {number}" for name, number in numbers.items() if name != str(number)]
     if not given:
@@ -54,7 +54,7 @@ def renumbered(numbers: dict[str, int]) -> list[str]:
     return [f"processes are numbers there: {', '.join(given[:SHOWN])}{more}"]
 
 
-def unseen(history: History) -> list[str]:
+def common_loss_notes(history: History) -> list[str]:
     """Return notes on what every foreign format loses: observations, and the original numbering of events and operations.
 
     Raises:

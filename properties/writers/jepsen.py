@@ -21,13 +21,13 @@ from itertools import chain
 
 import msgspec
 
-from ..history import Complete, History, HistoryError, Incident, Invoke, Outcome, Value, render, same
+from ..history import Complete, History, HistoryError, Incident, Invoke, Outcome, Value, equal_with_types, render
 from ..readers.edn import BYTES
-from ..readers.jsonl import plain
+from ..readers.jsonl import to_json_value
 from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT
 from ..readers.repair_arguments import is_missing
 from ..readers.values import argument_of, result_of
-from .export import Export, ExportError, number_processes, renumbered, unseen
+from .export import Export, ExportError, common_loss_notes, number_processes, renumbering_notes
 
 __all__ = ["edn_text", "export_edn", "export_json"]
 
@@ -72,11 +72,11 @@ def export_json(history: History) -> Export:
 
 
 def _plain(value: Value) -> object:
-    return {key: plain(one) for key, one in value.items()} if isinstance(value, Mapping) else plain(value)
+    return {key: to_json_value(one) for key, one in value.items()} if isinstance(value, Mapping) else to_json_value(value)
 
 
 def _with_notes(history: History, parts: list[bytes]) -> Export:
-    notes = unseen(history) + renumbered(number_processes(history))
+    notes = common_loss_notes(history) + renumbering_notes(number_processes(history))
     if still_open := len(_missing_ends(history)):
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
     if any(_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):
@@ -111,7 +111,7 @@ def _rows(history: History) -> Iterator[dict[str, Value]]:
             row |= {"type": "invoke", "process": numbers[event.process], "f": event.function}
             row |= _value_fields(event.function, event.argument, event.argument)
             # Store the argument separately if the reader would parse it differently or fill it in from the completion.
-            if is_missing(event.function, event.argument) or not same(
+            if is_missing(event.function, event.argument) or not equal_with_types(
                 argument_of(event.function, row.get("key"), row["value"]), event.argument
             ):
                 row[ARGUMENT] = event.argument
@@ -122,7 +122,7 @@ def _rows(history: History) -> Iterator[dict[str, Value]]:
             known = known and (invoked.function not in GIVING or invoked.argument is None)
             row |= _value_fields(invoked.function, invoked.argument, event.result if known else invoked.argument, known=known)
             read = result_of(invoked.function, row.get("key"), row["value"], invoked.argument) if event.outcome is Outcome.OK else None
-            if not same(read, event.result):
+            if not equal_with_types(read, event.result):
                 row[RESULT] = event.result
             if event.error is not None:
                 row["error"] = event.error

@@ -22,7 +22,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 
 from ..history import Complete, History, Incident, Invoke, Operation, Outcome, Value, render
-from .export import Export, ExportError, number_processes, renumbered, unseen
+from .export import Export, ExportError, common_loss_notes, number_processes, renumbering_notes
 
 __all__ = ["export_porcupine"]
 
@@ -51,7 +51,7 @@ def export_porcupine(history: History) -> Export:
     failed = {one.id for one in history.operations if one.id not in unanswered and _is_inexpressible_failure(one)}
     if len(unanswered) + len(failed) == len(history.operations):
         raise ExportError("nothing would be left for Porcupine: every operation failed, or is a read without an answer")
-    notes = [*unseen(history), *renumbered(number_processes(history))]
+    notes = [*common_loss_notes(history), *renumbering_notes(number_processes(history))]
     if any(event.time for event in history):
         notes.append("times were left out")
     if unanswered:

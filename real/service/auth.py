@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from .protocol import PROTOCOL, Greeting
 
-__all__ = ["CHECKSUM_SIZE", "Checksums", "Signer", "greeting_of", "is_signed_by", "member_proof", "new_secret", "public_key"]
+__all__ = ["CHECKSUM_SIZE", "Checksums", "Signer", "is_signed_by", "make_greeting", "member_proof", "new_secret", "public_key"]
 
 SECRET_SIZE = 32
 """The size of secrets, challenges and nonces, in bytes."""
@@ -34,7 +34,7 @@ CHECKSUM_SIZE = 16
 _pack = msgspec.msgpack.Encoder().encode
 
 
-def greeting_of(cluster: str, name: str) -> Greeting:
+def make_greeting(cluster: str, name: str) -> Greeting:
     """Return a greeting with a new challenge."""
     return Greeting(PROTOCOL, cluster, name, new_secret())
 

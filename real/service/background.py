@@ -12,7 +12,7 @@ from pathlib import Path
 
 from .lifecycle import ServiceError
 
-__all__ = ["holder", "start", "stop"]
+__all__ = ["find_lock_holder", "start", "stop"]
 
 LOOK = 0.02
 """The seconds between polls of a process."""
@@ -39,7 +39,7 @@ def start(command: Sequence[str], output: Path, is_up: Callable[[], bool], timeo
     return process.pid
 
 
-def holder(lock: Path) -> int | None:
+def find_lock_holder(lock: Path) -> int | None:
     """Return the pid of the process that holds the lock file, or None."""
     try:
         descriptor = os.open(lock, os.O_RDONLY)
@@ -63,12 +63,12 @@ def stop(lock: Path, timeout: float, *, force: bool = False) -> int | None:
     Raises:
         ServiceError: The process did not exit within `timeout` seconds.
     """
-    process = holder(lock)
+    process = find_lock_holder(lock)
     if process is None:
         return None
     os.kill(process, signal.SIGKILL if force else signal.SIGTERM)
     until = time.monotonic() + timeout
-    while holder(lock) == process:
+    while find_lock_holder(lock) == process:
         if time.monotonic() > until:
             raise ServiceError(f"process {process} has been told to stop, but is still there after {timeout:g} s")
         time.sleep(LOOK)

@@ -17,7 +17,7 @@ from .auth import Signer
 from .protocol import ANSWERED, Address, Answer, Ask, Greeting
 from .wire import GREETING, LONGEST, Frames, WireError, decode, encode, frame
 
-__all__ = ["Connection", "NoAnswerError", "RefusedError", "SilentError", "UnreachableError"]
+__all__ = ["NoAnswerError", "RefusedError", "ServiceConnection", "SilentError", "UnreachableError"]
 
 _PIECE = 1 << 18
 
@@ -38,7 +38,7 @@ class NoAnswerError(Exception):
     """The request was sent but no answer arrived, so its outcome is unknown."""
 
 
-class Connection:
+class ServiceConnection:
     """A connection to one process.  The process must belong to `cluster` and, if `name` is given, have that name."""
 
     def __init__(self, address: Address, cluster: str, signer: Signer | None = None, *, timeout: float = 1.0, name: str = "") -> None:

@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 from datetime import UTC, datetime
 
-__all__ = ["now", "parse_duration", "parse_moment", "written"]
+__all__ = ["format_utc_time", "now", "parse_duration", "parse_moment"]
 
 _UNITS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)([smhd])")
@@ -47,6 +47,6 @@ def parse_moment(text: str) -> float:
     return moment.timestamp()
 
 
-def written(moment: float) -> str:
+def format_utc_time(moment: float) -> str:
     """Format a time as ISO 8601 in UTC, to the second."""
     return datetime.fromtimestamp(moment, UTC).isoformat(timespec="seconds").replace("+00:00", "Z")

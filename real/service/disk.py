@@ -16,7 +16,7 @@ import msgspec
 import trio
 
 from ..disk import RealDisk
-from .status_log import Journal
+from .status_log import StatusLog
 
 __all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
 
@@ -82,7 +82,7 @@ class FreshDisk(LargeDisk):
 class ServiceDisk(LargeDisk):
     """A disk under `root` that tracks the synced size of each log in the file `marks`."""
 
-    def __init__(self, root: Path, marks: Path, journal: Journal) -> None:
+    def __init__(self, root: Path, marks: Path, journal: StatusLog) -> None:
         super().__init__(root)
         self._marks = marks
         self._journal = journal

@@ -18,12 +18,12 @@ import trio
 
 from ...properties.history import Value
 from .disk import MARKS, ServiceDisk
-from .listener import Door, Rules
-from .peers import Cluster, Links
-from .status_log import Journal
+from .listener import AccessRules, ServiceListener
+from .peers import ClusterConfig, PeerConnections
+from .status_log import StatusLog
 from .wire import Dialect, WireError, decode, encode
 
-__all__ = ["SERVICE", "Identity", "ServiceHost", "UnknownMember"]
+__all__ = ["SERVICE", "ServiceConfig", "ServiceHost", "UnknownMember"]
 
 PLAIN, REQUEST, REPLY, HEARTBEAT = 0, 1, 2, 3
 
@@ -38,7 +38,7 @@ class UnknownMember(LookupError):  # noqa: N818  # mirrors UnknownHost, which is
     """A message was addressed to a name that is not a cluster member."""
 
 
-class Identity(NamedTuple):
+class ServiceConfig(NamedTuple):
     """The configuration of a service process.
 
     `system` lists this process and its peers.  `data` is the folder that serves as its disk.  `incarnation` counts its starts.
@@ -46,7 +46,7 @@ class Identity(NamedTuple):
 
     name: str
     system: tuple[str, ...]
-    cluster: Cluster
+    cluster: ClusterConfig
     operators: Mapping[str, bytes]
     settings: Mapping[str, Value]
     data: Path
@@ -66,7 +66,7 @@ class ServiceMessage:
 class ServiceHost:
     """One incarnation of a service process."""
 
-    def __init__(self, identity: Identity, rules: Rules, journal: Journal, dialect: Dialect | None = None) -> None:
+    def __init__(self, identity: ServiceConfig, rules: AccessRules, journal: StatusLog, dialect: Dialect | None = None) -> None:
         self.name = identity.name
         self.peers = tuple(name for name in identity.system if name != identity.name)
         self.incarnation = identity.incarnation
@@ -75,8 +75,8 @@ class ServiceHost:
         self.disk = ServiceDisk(identity.data, identity.data.with_name(MARKS), journal)
         self.random = Random(randbits(128))
         self.journal = journal
-        self.links = Links(identity.name, identity.cluster, journal)
-        self.door = Door(
+        self.links = PeerConnections(identity.name, identity.cluster, journal)
+        self.door = ServiceListener(
             identity.name,
             identity.cluster,
             identity.operators,

@@ -19,7 +19,7 @@ from ...sim.host import Program
 from .host import ServiceHost
 from .protocol import Address
 
-__all__ = ["ServiceError", "live", "locked"]
+__all__ = ["ServiceError", "locked", "run_service"]
 
 BIND_TIMEOUT = 5.0
 """The seconds to wait for the port to become free."""
@@ -52,7 +52,7 @@ def locked(path: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-async def live(program: Program, host: ServiceHost, address: Address, ready: Callable[[], None]) -> signal.Signals | None:
+async def run_service(program: Program, host: ServiceHost, address: Address, ready: Callable[[], None]) -> signal.Signals | None:
     """Run `program` until it returns, raises or is stopped by a signal.  Return that signal, or None.
 
     `ready` is called once the process is listening on `address`.

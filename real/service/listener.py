@@ -17,13 +17,13 @@ import msgspec
 import trio
 
 from ...properties.history import Value
-from .auth import CHECKSUM_SIZE, Checksums, greeting_of, is_signed_by, member_proof
-from .peers import Cluster
+from .auth import CHECKSUM_SIZE, Checksums, is_signed_by, make_greeting, member_proof
+from .peers import ClusterConfig
 from .protocol import ANSWERED, REFUSED, Answer, Ask, Greeting, Introduction
-from .status_log import Journal
+from .status_log import StatusLog
 from .wire import LONGEST, REQUEST, Frames, WireError, decode, encode, frame
 
-__all__ = ["Door", "Permission", "Rules"]
+__all__ = ["AccessRules", "Permission", "ServiceListener"]
 
 STRANGERS = 10.0
 """The seconds within which a new connection must send its first frame."""
@@ -45,7 +45,7 @@ class Permission(Enum):
     NOBODY = "nobody"
 
 
-class Rules(Protocol):
+class AccessRules(Protocol):
     """A program's access policy for client requests."""
 
     def permission(self, body: Value) -> Permission:
@@ -60,7 +60,7 @@ _opening = msgspec.msgpack.Decoder(Introduction | Ask).decode
 _request = msgspec.msgpack.Decoder(Ask).decode
 
 
-class Door:
+class ServiceListener:
     """The server that authenticates and serves incoming connections.
 
     `from_member(name, message)` receives members' messages.  `from_client(signer, request, reply)` receives clients' requests.
@@ -69,10 +69,10 @@ class Door:
     def __init__(
         self,
         name: str,
-        cluster: Cluster,
+        cluster: ClusterConfig,
         operators: Mapping[str, bytes],
-        rules: Rules,
-        journal: Journal,
+        rules: AccessRules,
+        journal: StatusLog,
         *,
         from_member: Callable[[str, Value], None],
         from_client: Callable[[str, Value, Callable[[Value], None]], None],
@@ -90,7 +90,7 @@ class Door:
 
     async def serve(self, stream: trio.SocketStream) -> None:
         """Serve one connection until it closes."""
-        greeting = greeting_of(self._cluster.name, self._name)
+        greeting = make_greeting(self._cluster.name, self._name)
         frames = Frames(REQUEST)
         # Without keepalive, a client that lost power would hold its connection slot forever.
         stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

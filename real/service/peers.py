@@ -18,10 +18,10 @@ import trio
 
 from .auth import Checksums, member_proof, new_secret
 from .protocol import Address, Greeting, Introduction
-from .status_log import Journal
+from .status_log import StatusLog
 from .wire import GREETING, Frames, WireError, frame
 
-__all__ = ["Cluster", "Links"]
+__all__ = ["ClusterConfig", "PeerConnections"]
 
 WAITING = 10_000
 """The maximum number of queued messages per member."""
@@ -38,7 +38,7 @@ RETRY = 0.05
 _PIECE = 65536
 
 
-class Cluster(msgspec.Struct, frozen=True):
+class ClusterConfig(msgspec.Struct, frozen=True):
     """The cluster's name, member addresses and shared secret.
 
     The name detects a wrong address that leads to another cluster.
@@ -49,10 +49,10 @@ class Cluster(msgspec.Struct, frozen=True):
     secret: bytes
 
 
-class Links:
+class PeerConnections:
     """A member's outgoing connections."""
 
-    def __init__(self, name: str, cluster: Cluster, journal: Journal) -> None:
+    def __init__(self, name: str, cluster: ClusterConfig, journal: StatusLog) -> None:
         self._name = name
         self._cluster = cluster
         self._journal = journal

@@ -9,10 +9,10 @@ from typing import TextIO
 
 from ...properties.history import Value
 
-__all__ = ["Journal"]
+__all__ = ["StatusLog"]
 
 
-class Journal:
+class StatusLog:
     """The latest values that a program observed, and a log of its process's events.
 
     Changes to the values named in `kept` are logged.  Other values change too often to log.

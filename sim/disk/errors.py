@@ -10,10 +10,10 @@ from math import fsum
 
 import msgspec
 
-__all__ = ["DiskTrouble", "DiskTroubles"]
+__all__ = ["ActiveDiskEffects", "DiskEffect"]
 
 _FAILURES = {
-    "full": (errno.ENOSPC, ("mkdir",)),  # writes that need new space also fail; see `DiskTroubles.full`
+    "full": (errno.ENOSPC, ("mkdir",)),  # writes that need new space also fail; see `ActiveDiskEffects.full`
     "read": (errno.EIO, ("read",)),
     "write": (errno.EIO, ("write", "append", "truncate")),
     "fsync": (errno.EIO, ("fsync", "fsync_directory")),
@@ -21,7 +21,7 @@ _FAILURES = {
 """For each kind of failure, its errno and the operations that it affects."""
 
 
-class DiskTrouble(msgspec.Struct, frozen=True):
+class DiskEffect(msgspec.Struct, frozen=True):
     """The effect of one disk fault.
 
     Attributes:
@@ -37,25 +37,25 @@ class DiskTrouble(msgspec.Struct, frozen=True):
     astray: int = 0
 
 
-class DiskTroubles:
+class ActiveDiskEffects:
     """The combined effect of the active faults on one disk.  `there` is True while any is active."""
 
     __slots__ = ("_fails", "_troubles", "astray", "full", "lies", "refused", "slow", "there")
 
     def __init__(self) -> None:
-        self._troubles: list[DiskTrouble] = []
+        self._troubles: list[DiskEffect] = []
         self._fails: set[str] = set()
         self.there = self.full = self.lies = False
         self.slow, self.astray = 0.0, 0
         self.refused: set[int] = set()
         """The numbers of the files that have run out of space since the disk became full."""
 
-    def add(self, trouble: DiskTrouble) -> None:
+    def add(self, trouble: DiskEffect) -> None:
         """Activate the effect of a fault."""
         self._troubles.append(trouble)
         self._combine()
 
-    def remove(self, trouble: DiskTrouble) -> None:
+    def remove(self, trouble: DiskEffect) -> None:
         """Deactivate the effect of a fault."""
         self._troubles.remove(trouble)
         self._combine()

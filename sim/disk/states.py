@@ -19,7 +19,7 @@ from random import Random
 from typing import NamedTuple
 
 from ..fs.contents import COUNTLESS, TooManyError, content_bound, ext4_contents, posix_contents
-from ..fs.journal import Change
+from ..fs.journal import JournalEntry
 from ..fs.nodes import Directory, Inode, Node, Symlink, put, walk
 from ..fs.power_loss import APPEND, DATA, LENGTH, NAME, Pending
 from . import DiskImage
@@ -198,7 +198,7 @@ def _journal_choices(pending: Pending) -> Iterator[list[int]]:
         kept.add(journal[start - 1])
 
 
-def _reachable(pending: Pending, changes: Iterable[Change]) -> dict[Node, bool]:
+def _reachable(pending: Pending, changes: Iterable[JournalEntry]) -> dict[Node, bool]:
     """Map each node that some state has a path to, to whether its entries can survive the reboot there."""
     added: dict[Directory, list[Node]] = {}
     for change in changes:
@@ -233,7 +233,7 @@ class _Contents:
         if pending.ext4:
             committed = pending.journal[len(names)] if len(names) < len(pending.journal) else len(pending.units)
             sources = ((place, pending.units[place].source) for place in reversed(names))
-            flushed = next((place for place, each in sources if isinstance(each, Change) and each.flushes and each.node is inode), 0)
+            flushed = next((place for place, each in sources if isinstance(each, JournalEntry) and each.flushes and each.node is inode), 0)
         key = inode, bisect_left(pending.files[inode], committed), flushed
         if key not in self._known:
             limit = self._limit

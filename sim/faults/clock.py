@@ -10,7 +10,7 @@ from math import isfinite
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
-from ..cpu import drift
+from ..cpu import set_clock_rate
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
 
@@ -131,8 +131,8 @@ class ClockDrift(_Clock, frozen=True):
 
     def disturb(self, world: World, machine: Machine) -> None:
         """Change the rate for `duration`.  If drifts overlap, the latest change applies."""
-        drift(world, machine, self.rate)
-        world.end_later(self.duration, lambda: drift(world, machine, 1.0))
+        set_clock_rate(world, machine, self.rate)
+        world.end_later(self.duration, lambda: set_clock_rate(world, machine, 1.0))
 
 
 def _shift_wall_clock(machine: Machine, seconds: float) -> None:

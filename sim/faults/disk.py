@@ -17,7 +17,7 @@ import msgspec
 
 from ..budget import affords, strike_hosts
 from ..disk import SECTOR, DiskImage
-from ..disk.errors import DiskTrouble
+from ..disk.errors import DiskEffect
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
 
@@ -34,7 +34,7 @@ class _Disk(Fault, frozen=True):
 
     target: str
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return the fault's effect on disk operations."""
         raise NotImplementedError
 
@@ -105,9 +105,9 @@ class SlowDisk(_Disk, frozen=True):
         if not 0.0 < self.seconds < float("inf"):
             raise ValueError(f"seconds is {self.seconds!r}: it must be above 0, and finite")
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return the added latency."""
-        return DiskTrouble(slow=self.seconds)
+        return DiskEffect(slow=self.seconds)
 
 
 class DiskFull(_Disk, frozen=True):
@@ -120,9 +120,9 @@ class DiskFull(_Disk, frozen=True):
     Acknowledged data must survive, and data that was not written must not be acknowledged.
     """
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that fails operations which need space."""
-        return DiskTrouble(fails="full")
+        return DiskEffect(fails="full")
 
 
 class ReadError(_Disk, frozen=True):
@@ -131,17 +131,17 @@ class ReadError(_Disk, frozen=True):
     The data is intact, so a program must not treat an unreadable file as missing.
     """
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that fails reads."""
-        return DiskTrouble(fails="read")
+        return DiskEffect(fails="read")
 
 
 class WriteError(_Disk, frozen=True):
     """`write`, `append` and `truncate` raise EIO and change nothing."""
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that fails writes."""
-        return DiskTrouble(fails="write")
+        return DiskEffect(fails="write")
 
 
 class FsyncError(_Disk, frozen=True):
@@ -152,9 +152,9 @@ class FsyncError(_Disk, frozen=True):
     gets the error once, at its next `fsync`.
     """
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that fails syncs."""
-        return DiskTrouble(fails="fsync")
+        return DiskEffect(fails="fsync")
 
 
 class LostFsync(_Disk, frozen=True):
@@ -163,9 +163,9 @@ class LostFsync(_Disk, frozen=True):
     A single host cannot defend against this.  Only data that is stored on a majority can be expected to survive.
     """
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that ignores syncs."""
-        return DiskTrouble(lies=True)
+        return DiskEffect(lies=True)
 
 
 class BitRot(Scar, frozen=True):
@@ -195,9 +195,9 @@ class MisdirectedWrite(_Disk, frozen=True):
     this.
     """
 
-    def trouble(self) -> DiskTrouble:
+    def trouble(self) -> DiskEffect:
         """Return an effect that shifts writes by one sector."""
-        return DiskTrouble(astray=SECTOR)
+        return DiskEffect(astray=SECTOR)
 
 
 class TruncatedFile(Scar, frozen=True):

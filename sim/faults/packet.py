@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
-from ..net.link_effects import Trouble
+from ..net.link_effects import LinkEffect
 from ..net.network import LATENCY, Link
 from ..schedule import Noise
 
@@ -36,7 +36,7 @@ class _Packets(Fault, frozen=True):
 
     target: str
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return the fault's effect on each link."""
         raise NotImplementedError
 
@@ -81,9 +81,9 @@ class Delay(_Packets, frozen=True):
     def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that adds fixed and random latency."""
-        return Trouble(delay=self.seconds, noise=Noise(latency=self.jitter / LATENCY))
+        return LinkEffect(delay=self.seconds, noise=Noise(latency=self.jitter / LATENCY))
 
 
 class _Share(_Packets, frozen=True):
@@ -102,9 +102,9 @@ class _Share(_Packets, frozen=True):
 class Loss(_Share, frozen=True):
     """A fraction `rate` of the messages is lost (a bad cable, a full queue)."""
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that drops messages."""
-        return Trouble(noise=Noise(loss=self.rate))
+        return LinkEffect(noise=Noise(loss=self.rate))
 
 
 class _Late(_Share, frozen=True):
@@ -127,9 +127,9 @@ class Duplicate(_Late, frozen=True):
     The copy arrives 1 to 21 ms after the original, plus `seconds`.
     """
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that duplicates messages."""
-        return Trouble(noise=Noise(duplicate=self.rate), copy_delay=self.seconds)
+        return LinkEffect(noise=Noise(duplicate=self.rate), copy_delay=self.seconds)
 
 
 class Reorder(_Late, frozen=True):
@@ -140,11 +140,11 @@ class Reorder(_Late, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("delay",)
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that reorders messages."""
         if self.seconds:
-            return Trouble(stragglers=self.rate, straggler_delay=self.seconds)
-        return Trouble(noise=Noise(reorder=self.rate))
+            return LinkEffect(stragglers=self.rate, straggler_delay=self.seconds)
+        return LinkEffect(noise=Noise(reorder=self.rate))
 
 
 class PartialBroadcast(_Late, frozen=True):
@@ -166,9 +166,9 @@ class PartialBroadcast(_Late, frozen=True):
         all_hosts = self.target == "all" and self.target not in world.machines
         return [(sender, to) for sender in (world.machines if all_hosts else targets) for to in world.machines]
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that drops parts of broadcasts."""
-        return Trouble(partial=self.rate, broadcast_delay=self.seconds)
+        return LinkEffect(partial=self.rate, broadcast_delay=self.seconds)
 
 
 class Corrupt(_Share, frozen=True):
@@ -178,9 +178,9 @@ class Corrupt(_Share, frozen=True):
     corrupt.  A system that does not verify its messages can violate any property.
     """
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that corrupts messages."""
-        return Trouble(corrupt=self.rate)
+        return LinkEffect(corrupt=self.rate)
 
 
 class Throttle(_Packets, frozen=True):
@@ -195,9 +195,9 @@ class Throttle(_Packets, frozen=True):
     def _describe_parameters(self) -> str:
         return f"{self.bytes_per_second:,.0f} bytes per second"
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that limits bandwidth."""
-        return Trouble(bytes_per_second=self.bytes_per_second)
+        return LinkEffect(bytes_per_second=self.bytes_per_second)
 
 
 class Hold(_Packets, frozen=True):
@@ -208,9 +208,9 @@ class Hold(_Packets, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("delay",)
 
-    def trouble(self) -> Trouble:
+    def trouble(self) -> LinkEffect:
         """Return an effect that holds all messages."""
-        return Trouble(hold=True)
+        return LinkEffect(hold=True)
 
 
 # -- mixes ------------------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from math import inf
 from typing import Self
 
 from ..clock import EPOCH
-from .journal import Change, Journal
+from .journal import Journal, JournalEntry
 from .mappings import Mapping
 from .models import EXT4, LEGACY, POSIX
 from .nodes import BLOCK, Device, Directory, Inode, Node, Symlink, Write, put, walk
@@ -84,9 +84,11 @@ class FileSystem:
         self._nodes += 1  # a count of its own, so that programs see the same numbers under both models
         return self._nodes
 
-    def _record(self, operation: str, node: Node, entries: dict[tuple[Directory, str], Node | None], *, ordered: bool = False) -> Change:
+    def _record(
+        self, operation: str, node: Node, entries: dict[tuple[Directory, str], Node | None], *, ordered: bool = False
+    ) -> JournalEntry:
         """Apply a change of names to the cached state, and add it to the journal."""
-        change = Change(self._number_change(), self.boundary, operation, node, entries, ordered or self.persistence != POSIX)
+        change = JournalEntry(self._number_change(), self.boundary, operation, node, entries, ordered or self.persistence != POSIX)
         for (directory, name), new in entries.items():
             old = directory.entries.get(name)
             if old is not None:

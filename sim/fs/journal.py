@@ -12,10 +12,10 @@ import msgspec
 
 from .nodes import Directory, Node
 
-__all__ = ["Change", "Journal", "prerequisites"]
+__all__ = ["Journal", "JournalEntry", "prerequisites"]
 
 
-class Change(msgspec.Struct, eq=False):
+class JournalEntry(msgspec.Struct, eq=False):
     """One operation on names or on a mode.
 
     Attributes:
@@ -62,13 +62,13 @@ class Journal:
     """The pending changes of one disk, oldest first."""
 
     def __init__(self) -> None:
-        self.changes: list[Change] = []
+        self.changes: list[JournalEntry] = []
 
-    def persist(self, wanted: Callable[[Change], bool]) -> list[Change]:
+    def persist(self, wanted: Callable[[JournalEntry], bool]) -> list[JournalEntry]:
         """Make the wanted changes durable, with the changes that they build on.  Return all of them, oldest first."""
         slots: set[tuple[Node, str]] = set()
-        taken: list[Change] = []
-        left: list[Change] = []
+        taken: list[JournalEntry] = []
+        left: list[JournalEntry] = []
         for change in reversed(self.changes):
             if wanted(change) or not slots.isdisjoint(change.slots):
                 slots.update(change.slots)
@@ -82,7 +82,7 @@ class Journal:
         return taken
 
 
-def prerequisites(changes: Sequence[Change]) -> list[list[int]]:
+def prerequisites(changes: Sequence[JournalEntry]) -> list[list[int]]:
     """Return, for each change, the indices of the earlier changes that it directly needs in order to survive a power loss."""
     last: dict[tuple[Node, str] | None, int] = {}
     needs = []

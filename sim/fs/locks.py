@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..interpose import threads
-from ..kernel.waiting import Waiting, until
+from ..kernel.waiting import SocketWaiters, wait_until_ready
 from .nodes import Node
 from .paths import fail
 
@@ -38,7 +38,7 @@ class FileLocks:
     def __init__(self, machine: Machine) -> None:
         self._whole: dict[Node, dict[OpenFile, bool]] = {}
         self._records: dict[Node, list[RecordLock]] = {}
-        self._waiting = Waiting(machine)
+        self._waiting = SocketWaiters(machine)
 
     def lock_file(self, file: OpenFile, *, exclusive: bool, wait: bool) -> None:
         """Take or convert a whole-file lock.  As on Linux, a conversion first gives up the old lock."""
@@ -105,4 +105,4 @@ class FileLocks:
                 fail(errno.EWOULDBLOCK)
             if thread is None:
                 raise OSError(errno.EDEADLK, "a deadlock: the event loop waits for its own host's file lock; use trio.to_thread.run_sync")
-            thread.wait(partial(until, free, (self._waiting,), None))
+            thread.wait(partial(wait_until_ready, free, (self._waiting,), None))

@@ -24,7 +24,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ..noise import keyed_bytes
-from .journal import Change, prerequisites
+from .journal import JournalEntry, prerequisites
 from .models import EXT4
 from .nodes import BLOCK, SECTOR, Directory, Inode, Node, Write, put, walk
 
@@ -56,7 +56,7 @@ class Unit(NamedTuple):
     offset: int
     kind: str
     node: Node
-    source: Change | Write
+    source: JournalEntry | Write
     data: bytes = b""
 
     @property
@@ -69,7 +69,7 @@ class Dropped(NamedTuple):
     """An operation that a power loss undid, wholly or in part.
 
     Attributes:
-        operation: `write`, `truncate`, a `Change.operation`, or `reboot` for an entry of a temporary folder.
+        operation: `write`, `truncate`, a `JournalEntry.operation`, or `reboot` for an entry of a temporary folder.
         path: The path without a leading slash, as programs saw it last.  A rename has `old -> new`.
         boundary: The ordinal of the host's disk operation, which is `boundary` in the detail of its trace event.  It is 0 for `reboot`.
         size: The bytes that a write wrote and had not synced.
@@ -94,7 +94,7 @@ class Pending:
         needs: For each place in `journal`, the places that it directly needs.
     """
 
-    def __init__(self, root: Directory, changes: Sequence[Change], nodes: Iterable[Node], persistence: str) -> None:
+    def __init__(self, root: Directory, changes: Sequence[JournalEntry], nodes: Iterable[Node], persistence: str) -> None:
         self.root = root
         self.nodes = list(nodes)
         self.ext4 = persistence == EXT4
@@ -116,9 +116,9 @@ class Pending:
         """Return the places of the units of these kinds."""
         return [place for place, unit in enumerate(self.units) if unit.kind in kinds]
 
-    def changes(self, places: Iterable[int]) -> list[Change]:
+    def changes(self, places: Iterable[int]) -> list[JournalEntry]:
         """Return the changes of names and modes among these places, oldest first."""
-        return [source for place in sorted(places) if isinstance(source := self.units[place].source, Change)]
+        return [source for place in sorted(places) if isinstance(source := self.units[place].source, JournalEntry)]
 
     def select(self, keep: str) -> set[int]:
         """Return the places of the units that survive a power loss with `keep`."""
@@ -166,7 +166,7 @@ class Pending:
                 committed = committed or (self.ext4 and kind != DATA)
                 if kind == APPEND:
                     appended.add(node)
-                if not isinstance(unit.source, Change):
+                if not isinstance(unit.source, JournalEntry):
                     written.add(node)
                 elif unit.source.flushes:
                     flushed.add(node)
@@ -219,7 +219,7 @@ class Pending:
                 found[unit.number] = known._replace(size=known.size + len(unit.data), lost=known.lost + lost * len(unit.data))
             elif lost and isinstance(source, Write):
                 found[unit.number] = Dropped("truncate", paths.get(unit.node, ""), source.boundary)
-            elif lost and isinstance(source, Change) and source.operation != "close":
+            elif lost and isinstance(source, JournalEntry) and source.operation != "close":
                 names = " -> ".join(directory.path(name) for directory, name in source.entries)
                 found[unit.number] = Dropped(source.operation, names or paths.get(unit.node, ""), source.boundary)
         left = dict(self.tree(kept)[0])

@@ -14,7 +14,7 @@ from errno import EBADF, EEXIST, ENOENT, EPERM
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from ..kernel.waiting import until
+from ..kernel.waiting import wait_until_ready
 from . import threads
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def _wait_for(machine: Machine, numbers: Iterable[int], look: Callable[[], _Foun
     thread = threads.current()
     if thread is not None:
         sockets: list[SimSocket] = [kernel.sockets[number] for number in numbers if number in kernel.sockets]
-        thread.wait(partial(until, lambda: bool(look()), [sock.waiting for sock in sockets], seconds))
+        thread.wait(partial(wait_until_ready, lambda: bool(look()), [sock.waiting for sock in sockets], seconds))
     elif seconds is None:
         raise RuntimeError("polling without a time-out would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
     else:

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 import outcome
 import trio
 
-from ..runtime.watchdog import NeverYieldsError, break_off_in, watchdog
+from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
 from . import current as running
 from .tracing import Probe
 
@@ -104,7 +104,7 @@ class HostThread:
                         self._result = outcome.Error(NeverYieldsError())
                         break
             except BaseException:  # such as Ctrl-C
-                break_off_in(ident, partial(self._back.acquire, timeout=_POLL_SECONDS / 50), times=50)
+                interrupt_thread(ident, partial(self._back.acquire, timeout=_POLL_SECONDS / 50), times=50)
                 raise
         return self._wait
 

@@ -15,7 +15,18 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["ANYWHERE", "Endpoint", "addresses_of", "canonical", "is_loopback", "machine_at", "parse", "resolve", "shown", "source_for"]
+__all__ = [
+    "ANYWHERE",
+    "Endpoint",
+    "addresses_of",
+    "canonical",
+    "format_endpoint",
+    "is_loopback",
+    "machine_at",
+    "parse",
+    "resolve",
+    "source_for",
+]
 
 Endpoint = tuple[str, int]
 """An address in its shortest form, and a port."""
@@ -74,7 +85,7 @@ def source_for(machine: Machine, target: str) -> str:
     return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.index)[v6]
 
 
-def shown(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, int, int]:
+def format_endpoint(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, int, int]:
     """Format an endpoint as `getsockname` and `getpeername` return it for `family`."""
     address, port = endpoint
     if family == socket.AF_INET:

@@ -9,9 +9,9 @@ from math import inf
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from .tcp import Connection
+    from .tcp import TcpConnection
 
-__all__ = ["POLLRDHUP", "Options"]
+__all__ = ["POLLRDHUP", "SocketOptions"]
 
 _KEEP_IDLE, _KEEP_EVERY, _KEEP_MOST = 7200, 75, 9
 """Linux's keepalive defaults: idle seconds before the first probe, seconds between probes, and the number of probes."""
@@ -26,7 +26,7 @@ _BUFFER = 65_536
 _LINGER = (socket.SOL_SOCKET, socket.SO_LINGER)
 
 
-class Options:
+class SocketOptions:
     """The options of one socket."""
 
     def __init__(self, family: int, type: int, proto: int) -> None:  # noqa: A002  # the standard library's name
@@ -56,12 +56,12 @@ class Options:
             self._linger = int.from_bytes(value[4:8], "little")
         self._values[level, option] = value if isinstance(value, int) else int.from_bytes((value or b"")[:4], "little")
 
-    def update(self, others: Options) -> None:
+    def update(self, others: SocketOptions) -> None:
         """Inherit the options of the listening socket."""
         self._values.update(others._values)
         self._linger = others._linger
 
-    def apply(self, connection: Connection) -> None:
+    def apply(self, connection: TcpConnection) -> None:
         """Apply the keepalive and user timeout options to a connection."""
         tcp = socket.IPPROTO_TCP
         connection.idle = None

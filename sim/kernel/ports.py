@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from .address import ANYWHERE
 
 if TYPE_CHECKING:
-    from .options import Options
+    from .options import SocketOptions
     from .socket import SimSocket
 
 __all__ = ["conflict", "covers"]
@@ -25,7 +25,7 @@ def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> b
     return address == has or covers(address, wanting.options, has) or covers(has, other.options, address)
 
 
-def covers(address: str, options: Options, what: str) -> bool:
+def covers(address: str, options: SocketOptions, what: str) -> bool:
     """Return True if `address` is a wildcard that also receives traffic for the address `what`."""
     if address not in ANYWHERE:
         return False

@@ -10,8 +10,8 @@ import msgspec
 from .address import Endpoint
 
 if TYPE_CHECKING:
-    from .stack import Stack
-    from .tcp import Connection
+    from .stack import NetworkStack
+    from .tcp import TcpConnection
 
 __all__ = ["ACK", "DATA", "DATAGRAM", "FIN", "RST", "SYN", "SYN_ACK", "UNREACHABLE", "Segment"]
 
@@ -42,14 +42,14 @@ class Segment(msgspec.Struct):
     kind: str
     source: Endpoint
     target: Endpoint
-    stack: Stack
+    stack: NetworkStack
     sequence: int = 0
     data: bytes = b""
     attempt: int = 0
     secret: bool = False
     sent: float = 0.0
-    origin: Connection | None = None
-    about: Connection | None = None
+    origin: TcpConnection | None = None
+    about: TcpConnection | None = None
 
     def recorded(self) -> bytes:
         """Return the bytes that enter the digest."""

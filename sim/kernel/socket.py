@@ -34,12 +34,12 @@ from trio.lowlevel import cancel_shielded_checkpoint, checkpoint
 
 from ..interpose import current as running
 from ..interpose import threads
-from .address import ANYWHERE, Endpoint, parse, shown
-from .options import POLLRDHUP, Options
+from .address import ANYWHERE, Endpoint, format_endpoint, parse
+from .options import POLLRDHUP, SocketOptions
 from .ports import conflict, covers
 from .stack import DATAGRAM_BUFFER
-from .tcp import Connection, Listener, would_block
-from .waiting import Waiting, until
+from .tcp import TcpConnection, TcpListener, would_block
+from .waiting import SocketWaiters, wait_until_ready
 
 if TYPE_CHECKING:
     from ..machine import Machine, SimHost
@@ -61,7 +61,7 @@ class SimSocket:
     """How many objects from `makefile` are open.  They keep the connection open after `close`."""
     _closing = False
 
-    def __init__(self, machine: Machine, family: int, type: int, proto: int, *, connection: Connection | None = None) -> None:  # noqa: A002
+    def __init__(self, machine: Machine, family: int, type: int, proto: int, *, connection: TcpConnection | None = None) -> None:  # noqa: A002
         self.core = self
         self._machine = machine
         self._handle: SimHost | None = machine.handle
@@ -71,13 +71,13 @@ class SimSocket:
         self.proto = proto
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
-        self.options = Options(self.family, self.type, proto)
+        self.options = SocketOptions(self.family, self.type, proto)
         self._timeout = stdlib.getdefaulttimeout()
         self._explicitly_bound = True
         """Whether the program bound the socket explicitly."""
-        self._listener: Listener | None = None
+        self._listener: TcpListener | None = None
         self._connection = connection
-        self.waiting = Waiting(machine)
+        self.waiting = SocketWaiters(machine)
         self._datagrams: deque[tuple[Endpoint, bytes]] = deque()
         self._error = 0
         self._connect_errno = EISCONN
@@ -107,14 +107,14 @@ class SimSocket:
         """Return the local address and port."""
         self._check_open()
         address, port = self.bound or (ANYWHERE[self.family == stdlib.AF_INET6], 0)
-        return shown((address, port), self.family)
+        return format_endpoint((address, port), self.family)
 
     def getpeername(self) -> tuple[Any, ...]:
         """Return the peer's address and port."""
         self._check_open()
         if self.peer is None or (self._connection is not None and (self._connection.over or not self._connection.opened)):
             self._raise(ENOTCONN)
-        return shown(self.peer, self.family)
+        return format_endpoint(self.peer, self.family)
 
     def get_inheritable(self) -> bool:
         """Return False, because a host has no child processes."""
@@ -187,7 +187,7 @@ class SimSocket:
         if self._listener is None:
             if any(other.listening and conflict(self.core, other, address, port) for other in self._stack.sockets.values()):
                 self._raise(EADDRINUSE)
-            self._listener = Listener(self.core, address, backlog, v6_only=self.options.v6_only)
+            self._listener = TcpListener(self.core, address, backlog, v6_only=self.options.v6_only)
             self._stack.listen(self._listener, port)
         self._listener.backlog = max(backlog, 0)
 
@@ -202,7 +202,7 @@ class SimSocket:
         accepted = SimSocket(self._machine, self.family, self.type, self.proto, connection=connection)
         accepted.options.update(self.options)
         accepted.options.apply(connection)
-        return accepted.hand_over(), shown(connection.remote, self.family)
+        return accepted.hand_over(), format_endpoint(connection.remote, self.family)
 
     def connect(self, address: tuple[Any, ...]) -> None:
         """Connect to `address`.  For a datagram socket, only set the peer."""
@@ -230,7 +230,7 @@ class SimSocket:
             return
         raise BlockingIOError(EINPROGRESS, os.strerror(EINPROGRESS))
 
-    def _finish_connect(self, connection: Connection) -> None:
+    def _finish_connect(self, connection: TcpConnection) -> None:
         """Report the result of a connection attempt, once."""
         if self._connect_errno:
             self._raise(self._connect_errno)
@@ -446,7 +446,7 @@ class SimSocket:
             self._wait(lambda: self.readable, flags)
         self._raise_pending()
         source, data = self._datagrams[0] if flags & _PEEK else self._datagrams.popleft()
-        return data, shown(source, self.family)
+        return data, format_endpoint(source, self.family)
 
     def recv_into(self, buffer: Bytes, nbytes: int = 0, flags: int = 0) -> int:
         """Receive into a buffer."""
@@ -550,7 +550,7 @@ class SimSocket:
             await cancel_shielded_checkpoint()
 
     def wait(self, direction: str) -> Awaitable[object]:
-        """Wait until the socket is ready, in one direction: "read" or "write"; see `Waiting`."""
+        """Wait until the socket is ready, in one direction: "read" or "write"; see `SocketWaiters`."""
         ready = self.readable if direction == "read" else self.writable
         return checkpoint() if ready else self.waiting.wait(direction)  # noqa: ASYNC105  # the caller awaits it
 
@@ -578,7 +578,7 @@ class SimSocket:
         if self._stack.looped:
             self._stack.catch_up(at_once=not self.awaited)
 
-    def _connected(self) -> Connection:
+    def _connected(self) -> TcpConnection:
         self._check_open()
         if self._connection is None:
             self._raise(ENOTCONN)
@@ -627,7 +627,7 @@ class SimSocket:
         thread = threads.current()
         if thread is None:
             raise RuntimeError("this socket call would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
-        thread.wait(partial(until, ready, (self.waiting,), self._timeout))
+        thread.wait(partial(wait_until_ready, ready, (self.waiting,), self._timeout))
         if not ready():
             raise TimeoutError("timed out")
 

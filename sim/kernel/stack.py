@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
 from .ports import conflict
 from .segment import ACK, DATAGRAM, RST, SYN, UNREACHABLE, Segment
-from .tcp import Connection, Listener
+from .tcp import TcpConnection, TcpListener
 
 if TYPE_CHECKING:
     from ..machine import Delivery, Machine
     from .socket import SimSocket
 
-__all__ = ["DATAGRAM_BUFFER", "LOOPBACK", "Stack"]
+__all__ = ["DATAGRAM_BUFFER", "LOOPBACK", "NetworkStack"]
 
 FIRST_EPHEMERAL, LAST_EPHEMERAL = 32768, 60999
 """Linux's range of ephemeral ports."""
@@ -33,15 +33,15 @@ DATAGRAM_BUFFER = 212_992
 """The size of a socket's datagram receive buffer, in bytes.  Datagrams that do not fit are dropped."""
 
 
-class Stack:
+class NetworkStack:
     """The network part of a machine's kernel."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self.world = machine.world
         self.network = machine.world.network
-        self.connections: dict[tuple[Endpoint, Endpoint], Connection] = {}
-        self.listeners: dict[int, list[Listener]] = {}
+        self.connections: dict[tuple[Endpoint, Endpoint], TcpConnection] = {}
+        self.listeners: dict[int, list[TcpListener]] = {}
         self.datagrams: dict[int, list[SimSocket]] = {}
         self.sockets: dict[int, SimSocket] = {}
         self.looped: deque[Delivery] = deque()
@@ -84,11 +84,11 @@ class Stack:
         self.raise_error(EADDRINUSE)
         raise AssertionError("unreachable")
 
-    def listen(self, listener: Listener, port: int) -> None:
+    def listen(self, listener: TcpListener, port: int) -> None:
         """Accept connections on a port from now on."""
         self.listeners.setdefault(port, []).append(listener)
 
-    def unlisten(self, listener: Listener, port: int) -> None:
+    def unlisten(self, listener: TcpListener, port: int) -> None:
         """Stop listening, and reset the connections that were not accepted yet."""
         self.listeners[port].remove(listener)
         if not self.listeners[port]:
@@ -98,7 +98,7 @@ class Stack:
         for connection in [connection for connection in self.connections.values() if connection.listener is listener]:
             self.forget(connection)
 
-    def connect(self, socket: SimSocket, local: Endpoint, remote: Endpoint) -> Connection:
+    def connect(self, socket: SimSocket, local: Endpoint, remote: Endpoint) -> TcpConnection:
         """Start a connection attempt.
 
         Raises:
@@ -108,13 +108,13 @@ class Stack:
             self.raise_error(ENETUNREACH)
         if (local, remote) in self.connections:
             self.raise_error(EADDRNOTAVAIL)
-        connection = Connection(self, local, remote)
+        connection = TcpConnection(self, local, remote)
         connection.socket = socket
         self.connections[local, remote] = connection
         connection.connect()
         return connection
 
-    def forget(self, connection: Connection) -> None:
+    def forget(self, connection: TcpConnection) -> None:
         """Unregister a connection, unless a newer one between the same endpoints has replaced it."""
         if self.connections.get((connection.local, connection.remote)) is connection:
             del self.connections[connection.local, connection.remote]
@@ -126,7 +126,7 @@ class Stack:
         """False once the machine has lost power.  A reboot creates a new stack."""
         return self.machine.stack is self
 
-    def hears(self, other: Stack) -> bool:
+    def hears(self, other: NetworkStack) -> bool:
         """Return True if a segment from `other` could reach this machine now."""
         return other.powered and not self.network.is_cut(other.machine.name, self.machine.name)
 
@@ -193,7 +193,7 @@ class Stack:
         here = segment.origin.other if segment.origin is not None else None
         return here is not None and here.other is segment.origin and here.stack is self and here.ended and here.finished and not here.reset
 
-    def _on_syn(self, segment: Segment, connection: Connection | None) -> None:
+    def _on_syn(self, segment: Segment, connection: TcpConnection | None) -> None:
         """Handle a SYN.  It may be a stale duplicate, and `connection` may already use the same endpoints."""
         caller = segment.origin
         assert caller is not None
@@ -219,13 +219,13 @@ class Stack:
         elif listener.full:
             self.lost(segment)
         else:
-            connection = Connection(self, segment.target, segment.source)
+            connection = TcpConnection(self, segment.target, segment.source)
             connection.listener = listener
             connection.other = segment.origin
             self.connections[segment.target, segment.source] = connection
             connection.answer(segment)
 
-    def _admit(self, connection: Connection, listener: Listener, segment: Segment) -> None:
+    def _admit(self, connection: TcpConnection, listener: TcpListener, segment: Segment) -> None:
         """Complete a passive handshake and queue the connection for `accept`."""
         if listener.full:
             self.lost(segment)
@@ -236,7 +236,7 @@ class Stack:
             connection.arrive(segment)
         listener.socket.wake(readers=True, writers=False)
 
-    def _listener(self, address: str, port: int) -> Listener | None:
+    def _listener(self, address: str, port: int) -> TcpListener | None:
         """Return the listener for an address.  An exact match beats a wildcard, and an IPv4 wildcard beats a dual-stack one."""
         v6 = ":" in address
         some = [item for item in self.listeners.get(port, ()) if item.address == address]
@@ -269,7 +269,7 @@ class Stack:
 
     # -- keep-alive -------------------------------------------------------------------------------
 
-    def keep_alive(self, connection: Connection) -> None:
+    def keep_alive(self, connection: TcpConnection) -> None:
         """Schedule the next keepalive probe, if the connection has keepalive enabled."""
         if connection.idle is not None and not connection.reset:
             connection.watch += 1
@@ -277,7 +277,7 @@ class Stack:
             wait = max(connection.heard + connection.idle[0] - self.world.now, 0.001)
             self.later(wait, lambda: self._probe_keepalive(connection, watch, 0))
 
-    def _probe_keepalive(self, connection: Connection, watch: int, unanswered: int) -> None:
+    def _probe_keepalive(self, connection: TcpConnection, watch: int, unanswered: int) -> None:
         if connection.reset or connection.closed or connection.idle is None or connection.watch != watch:
             return
         after, every, most = connection.idle

@@ -30,9 +30,9 @@ from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment
 
 if TYPE_CHECKING:
     from .socket import SimSocket
-    from .stack import Stack
+    from .stack import NetworkStack
 
-__all__ = ["CAPACITY", "Connection", "Listener", "would_block"]
+__all__ = ["CAPACITY", "TcpConnection", "TcpListener", "would_block"]
 
 CAPACITY = 131_072
 """The most bytes that can be in flight or unread: a send and a receive buffer of 64 KiB each."""
@@ -52,7 +52,7 @@ def would_block() -> BlockingIOError:
     return BlockingIOError(EAGAIN, "Resource temporarily unavailable")
 
 
-class Connection:
+class TcpConnection:
     """One end of a TCP connection.
 
     Attributes:
@@ -71,13 +71,13 @@ class Connection:
         "user_timeout", "watch",
     )  # fmt: skip
 
-    def __init__(self, stack: Stack, local: Endpoint, remote: Endpoint) -> None:
+    def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint) -> None:
         self.stack = stack
         self.local = local
         self.remote = remote
         self.socket: SimSocket | None = None
-        self.listener: Listener | None = None
-        self.other: Connection | None = None
+        self.listener: TcpListener | None = None
+        self.other: TcpConnection | None = None
         self.capacity = CAPACITY
         self.opened = False
         self.closed = False
@@ -404,7 +404,7 @@ class Connection:
         self.stack.transmit(segment, self._target)
 
 
-class Listener:
+class TcpListener:
     """A listening port.  The kernel completes handshakes before the program calls `accept`."""
 
     __slots__ = ("address", "backlog", "queue", "socket", "v6_only")
@@ -414,7 +414,7 @@ class Listener:
         self.address = address
         self.backlog = max(backlog, 0)
         self.v6_only = v6_only
-        self.queue: deque[Connection] = deque()
+        self.queue: deque[TcpConnection] = deque()
 
     @property
     def full(self) -> bool:

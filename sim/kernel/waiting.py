@@ -11,14 +11,14 @@ import trio
 from outcome import Error
 from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
-from ..runtime.trio_parts import Given, Parking
+from ..runtime.trio_parts import Parking, ResumeValue
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["Waiting", "until"]
+__all__ = ["SocketWaiters", "wait_until_ready"]
 
-_WOKEN = Given(None)
+_WOKEN = ResumeValue(None)
 
 
 class _Watch:
@@ -35,7 +35,7 @@ class _Watch:
         return Abort.SUCCEEDED
 
 
-async def until(ready: Callable[[], bool], several: Iterable[Waiting], seconds: float | None) -> None:
+async def wait_until_ready(ready: Callable[[], bool], several: Iterable[SocketWaiters], seconds: float | None) -> None:
     """Wait until `ready()` is true, for at most `seconds`.  It is rechecked after each event on one of `several`."""
     waitings = list(several)
     with trio.move_on_after(inf if seconds is None else seconds):
@@ -50,7 +50,7 @@ async def until(ready: Callable[[], bool], several: Iterable[Waiting], seconds: 
                     waiting.watches.remove(watch)
 
 
-class Waiting:
+class SocketWaiters:
     """The tasks that wait for one socket."""
 
     __slots__ = ("_machine", "_parked", "_tasks", "watches")

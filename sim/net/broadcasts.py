@@ -10,10 +10,12 @@ from collections.abc import Sequence
 
 from ..noise import keyed_integer
 
-__all__ = ["fate"]
+__all__ = ["decide_broadcast"]
 
 
-def fate(seed: int, sender: str, sent: float, receivers: Sequence[str], *, member: bool, rate: float) -> tuple[Sequence[str], float]:
+def decide_broadcast(
+    seed: int, sender: str, sent: float, receivers: Sequence[str], *, member: bool, rate: float
+) -> tuple[Sequence[str], float]:
     """Return the receivers that miss a broadcast, and its delay as a fraction of the longest delay.
 
     Only a fraction `rate` of all broadcasts is affected.  Those reach the smallest possible majority.  A sender that is a `member` of the

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from ...properties.history import Value
 
-__all__ = ["corrupted"]
+__all__ = ["corrupt_value"]
 
 
-def corrupted(value: Value, number: int) -> Value:
+def corrupt_value(value: Value, number: int) -> Value:
     """Return `value` with one number, character, byte or boolean changed.  `number` selects the change.
 
     The structure is preserved, so the receiver can still unpack it.  None, empty values and other types are returned unchanged.
@@ -28,9 +28,9 @@ def corrupted(value: Value, number: int) -> Value:
         return value[:place] + chr(ord(value[place]) ^ 1) + value[place + 1 :]
     if isinstance(value, tuple | list):
         place, rest = number % len(value), number // len(value)
-        parts = [corrupted(part, rest) if at == place else part for at, part in enumerate(value)]
+        parts = [corrupt_value(part, rest) if at == place else part for at, part in enumerate(value)]
         return tuple(parts) if isinstance(value, tuple) else parts
     if isinstance(value, dict) and value:
         chosen = list(value)[number % len(value)]
-        return {key: corrupted(part, number // len(value)) if key == chosen else part for key, part in value.items()}
+        return {key: corrupt_value(part, number // len(value)) if key == chosen else part for key, part in value.items()}
     return value

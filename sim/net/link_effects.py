@@ -16,10 +16,10 @@ from ..schedule import Noise
 if TYPE_CHECKING:
     from ..machine import Delivery, Machine
 
-__all__ = ["LinkTrouble", "Trouble"]
+__all__ = ["ActiveLinkEffects", "LinkEffect"]
 
 
-class Trouble(msgspec.Struct, frozen=True):
+class LinkEffect(msgspec.Struct, frozen=True):
     """The effect of one fault on a link.
 
     Attributes:
@@ -45,7 +45,7 @@ class Trouble(msgspec.Struct, frozen=True):
     broadcast_delay: float = 0.0
 
 
-class LinkTrouble:
+class ActiveLinkEffects:
     """The combined effect of the active faults on one link.  `held` lists the held messages, with their sender's index and send count."""
 
     __slots__ = (
@@ -55,7 +55,7 @@ class LinkTrouble:
 
     def __init__(self, noise: Noise) -> None:
         self._noise = noise
-        self._troubles: list[Trouble] = []
+        self._troubles: list[LinkEffect] = []
         self._busy = 0.0
         self.held: list[tuple[Delivery, Machine, int, float]] = []
         self._combine()
@@ -63,12 +63,12 @@ class LinkTrouble:
     def __bool__(self) -> bool:
         return bool(self._troubles)
 
-    def add(self, trouble: Trouble) -> None:
+    def add(self, trouble: LinkEffect) -> None:
         """Activate the effect of a fault."""
         self._troubles.append(trouble)
         self._combine()
 
-    def remove(self, trouble: Trouble) -> None:
+    def remove(self, trouble: LinkEffect) -> None:
         """Deactivate the effect of a fault."""
         self._troubles.remove(trouble)
         self._combine()

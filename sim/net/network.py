@@ -20,8 +20,8 @@ from ..machine import SEGMENT, Delivery, UnknownHost
 from ..noise import keyed_integer
 from ..payload import encode
 from . import broadcasts
-from .corruption import corrupted
-from .link_effects import LinkTrouble, Trouble
+from .corruption import corrupt_value
+from .link_effects import ActiveLinkEffects, LinkEffect
 
 if TYPE_CHECKING:
     from ..kernel.segment import Segment
@@ -61,7 +61,7 @@ class Network:
         self._world = world
         self._arrive = self.arrive  # bound once, and not for every message
         self._cuts: dict[Link, int] = {}
-        self._troubles: dict[Link, LinkTrouble] = {}
+        self._troubles: dict[Link, ActiveLinkEffects] = {}
         self.latency = LATENCY
         self.sent = 0
         self.delivered = 0
@@ -103,12 +103,12 @@ class Network:
 
     # -- link faults ------------------------------------------------------------------------------
 
-    def trouble(self, links: Iterable[Link], trouble: Trouble) -> None:
+    def trouble(self, links: Iterable[Link], trouble: LinkEffect) -> None:
         """Apply the effect of a fault to directed links."""
         for link in links:
-            self._troubles.setdefault(link, LinkTrouble(self._world.noise.amount)).add(trouble)
+            self._troubles.setdefault(link, ActiveLinkEffects(self._world.noise.amount)).add(trouble)
 
-    def calm(self, links: Iterable[Link], trouble: Trouble) -> None:
+    def calm(self, links: Iterable[Link], trouble: LinkEffect) -> None:
         """Remove the effect of a fault from directed links.  Held messages are released in the order of sending."""
         for link in links:
             troubled = self._troubles[link]
@@ -209,7 +209,7 @@ class Network:
         sender = world.machines[message.sender]
         receivers = [name for name in undecided.receivers if world.machines[name].role == "system"]
         member = sender.role == "system"
-        missed, lateness = broadcasts.fate(world.seed, sender.name, message.sent, receivers, member=member, rate=undecided.rate)
+        missed, lateness = broadcasts.decide_broadcast(world.seed, sender.name, message.sent, receivers, member=member, rate=undecided.rate)
         if message.to in missed:
             self._drop(message, "partial broadcast")
         elif delay := lateness * undecided.longest:
@@ -229,7 +229,7 @@ class Network:
         if message.form == SEGMENT:
             self._drop(message, "corrupt")
             return False
-        message.body = corrupted(message.body, number >> 32)
+        message.body = corrupt_value(message.body, number >> 32)
         return True
 
     def arrive(self, item: tuple[Delivery, Machine], *, held: bool = False) -> None:

@@ -30,7 +30,7 @@ from ..interpose import current as running
 if TYPE_CHECKING:
     from ..interpose.threads import HostThread
 
-__all__ = ["REPLACED", "Estate", "abandon", "run_at_exit"]
+__all__ = ["REPLACED", "FinalizerTracker", "abandon", "run_at_exit"]
 
 _MARK = 8
 """The distance in bytes from an object back to the GC header word that holds the finalized flag."""
@@ -41,7 +41,7 @@ _HEAP_TYPE = 1 << 9
 _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType: "ag_code"}
 
 
-class Estate:
+class FinalizerTracker:
     """Tracks the objects with finalizers that a world's hosts have created."""
 
     __slots__ = ("_before", "_collections", "_made", "_marked", "threads")

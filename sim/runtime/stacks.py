@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["Entry", "Stack", "exception_stack", "running_stack", "task_stacks"]
+__all__ = ["StackEntry", "TaskStack", "exception_stack", "running_stack", "task_stacks"]
 
 
-class Entry(NamedTuple):
+class StackEntry(NamedTuple):
     """A frame with its current instruction and line."""
 
     frame: FrameType
@@ -32,7 +32,7 @@ class Entry(NamedTuple):
     line: int
 
     @classmethod
-    def of(cls, frame: FrameType) -> Entry:
+    def of(cls, frame: FrameType) -> StackEntry:
         """Return the entry for the present position of `frame`."""
         return cls(frame, frame.f_lasti, frame.f_lineno or frame.f_code.co_firstlineno)
 
@@ -40,11 +40,11 @@ class Entry(NamedTuple):
         return f"{self.frame.f_code.co_filename}:{self.line} in {self.frame.f_code.co_qualname}"
 
 
-class Stack(NamedTuple):
+class TaskStack(NamedTuple):
     """A task's name and its frames, the outermost first."""
 
     name: str
-    entries: tuple[Entry, ...]
+    entries: tuple[StackEntry, ...]
 
     def traceback(self) -> TracebackType | None:
         """Return the frames as a traceback, which is what post-mortem debuggers take."""
@@ -54,25 +54,25 @@ class Stack(NamedTuple):
         return found
 
 
-def task_stacks(machine: Machine) -> list[Stack]:
+def task_stacks(machine: Machine) -> list[TaskStack]:
     """Return the stack of each task of a host, the oldest task first.  Tasks that run none of the program's code are left out."""
     stacks = []
     for task in machine.engine.tasks() if machine.engine is not None else ():
-        entries = tuple(Entry.of(frame) for frame in _task_frames(task) if is_program(frame.f_code.co_filename))
+        entries = tuple(StackEntry.of(frame) for frame in _task_frames(task) if is_program(frame.f_code.co_filename))
         if entries:
             # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
             named_by_us = task.name.startswith(("killpoint.sim.", "<"))
-            stacks.append(Stack(entries[0].frame.f_code.co_qualname if named_by_us else task.name, entries))
+            stacks.append(TaskStack(entries[0].frame.f_code.co_qualname if named_by_us else task.name, entries))
     return stacks
 
 
-def running_stack() -> Stack | None:
+def running_stack() -> TaskStack | None:
     """Return the stack of the host's code that called into the simulator, or None if no host is executing."""
-    entries = tuple(Entry.of(frame) for frame in _running_frames() if is_program(frame.f_code.co_filename))
-    return Stack(entries[0].frame.f_code.co_qualname, entries) if entries else None
+    entries = tuple(StackEntry.of(frame) for frame in _running_frames() if is_program(frame.f_code.co_filename))
+    return TaskStack(entries[0].frame.f_code.co_qualname, entries) if entries else None
 
 
-def exception_stack(error: BaseException) -> Stack | None:
+def exception_stack(error: BaseException) -> TaskStack | None:
     """Return the program's frames in the traceback of `error`, or of the first exception in a group.  Return None if there are none."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
@@ -80,9 +80,9 @@ def exception_stack(error: BaseException) -> Stack | None:
     step = error.__traceback__
     while step is not None:
         if is_program(step.tb_frame.f_code.co_filename):
-            entries.append(Entry(step.tb_frame, step.tb_lasti, step.tb_lineno))
+            entries.append(StackEntry(step.tb_frame, step.tb_lasti, step.tb_lineno))
         step = step.tb_next
-    return Stack(entries[0].frame.f_code.co_qualname, tuple(entries)) if entries else None
+    return TaskStack(entries[0].frame.f_code.co_qualname, tuple(entries)) if entries else None
 
 
 def _task_frames(task: Task) -> Iterator[FrameType]:

@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from ..world import World
     from .trio_driver import Engine
 
-__all__ = ["bury", "collect", "open_worlds"]
+__all__ = ["collect", "open_worlds", "tear_down_programs"]
 
 open_worlds: WeakSet[World] = WeakSet()
 """The worlds that have not been torn down."""
 
 
-def bury(world: World, dead: list[tuple[Machine, Engine]]) -> None:
+def tear_down_programs(world: World, dead: list[tuple[Machine, Engine]]) -> None:
     """Tear down the programs in `dead`.  The list is emptied, because the last references must be dropped while everything is fenced."""
     if dead:
         with world.drive:

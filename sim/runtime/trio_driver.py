@@ -37,13 +37,11 @@ from trio._core._run import CONTEXT_RUN_TB_FRAMES, GLOBAL_RUN_CONTEXT, Task, unr
 from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCoroutineObject, WaitTaskRescheduled
 from trio.lowlevel import RunVar
 
-from ..frames import chain, innermost
+from ..frames import await_chain, innermost_location
 from .finalizers import abandon
 from .trio_parts import (
-    Awaited,
-    Bell,
+    CallbackTimer,
     FewInstruments,
-    Given,
     HostGenerators,
     HostRunner,
     IdleTasks,
@@ -51,9 +49,11 @@ from .trio_parts import (
     NoKI,
     OrderedDeadlines,
     ParkedWakeup,
+    ResumeValue,
+    TimedWait,
     host_threads,
 )
-from .watchdog import break_off
+from .watchdog import call_and_interrupt
 
 __all__ = ["Engine", "HostClock", "TaskTrap", "driving"]
 
@@ -318,10 +318,10 @@ class Engine:
         deadline = self._deadlines.next_deadline()
         return min(deadline, self._idle_at) if runner.waiting_for_idle else deadline
 
-    def reschedule(self, task: Task, value: outcome.Outcome[object] | Given) -> None:
+    def reschedule(self, task: Task, value: outcome.Outcome[object] | ResumeValue) -> None:
         """Make a waiting task runnable, like `Runner.reschedule` without guest mode."""
         task._next_send_fn = task.coro.send
-        task._next_send = value  # type: ignore[assignment]  # `Given` also has `unwrap`
+        task._next_send = value  # type: ignore[assignment]  # `ResumeValue` also has `unwrap`
         task._abort_func = None
         task.custom_sleep_data = None
         runner = self._runner
@@ -329,13 +329,13 @@ class Engine:
         if "task_scheduled" in runner.instruments:
             runner.instruments.call("task_scheduled", task)
 
-    def bell(self, seconds: float, ring: Callable[[], None]) -> Bell:
+    def bell(self, seconds: float, ring: Callable[[], None]) -> CallbackTimer:
         """Return a timer that calls `ring` after `seconds` by the host's clock."""
-        return Bell(self._runner, seconds, ring)
+        return CallbackTimer(self._runner, seconds, ring)
 
-    def awaited(self) -> Awaited:
+    def awaited(self) -> TimedWait:
         """Return a reusable object on which a task of this host can wait with a timeout."""
-        return Awaited(self._runner, self.reschedule)
+        return TimedWait(self._runner, self.reschedule)
 
     def alone(self, trap: TaskTrap) -> bool:
         """Return True if no other task is runnable, so that yielding would change nothing.  Call this during the host's slice."""
@@ -365,7 +365,7 @@ class Engine:
     def where(self) -> str:
         """Return `file:line in function` for the host's busiest task, to report a livelock or flood."""
         tasks = sorted(self._runner.tasks, key=lambda task: (task._schedule_points, task._counter))
-        return innermost(tasks[-1].coro) if tasks else "nowhere"
+        return innermost_location(tasks[-1].coro) if tasks else "nowhere"
 
     def bury(self) -> None:
         """Free the frames of the host's tasks.
@@ -395,7 +395,7 @@ class Engine:
             for task in tasks:
                 _disown(task)
                 if task is runner.init_task:  # trio's own code, which would close its nurseries one by one
-                    for part in chain(task.coro):
+                    for part in await_chain(task.coro):
                         abandon(part)
                     continue
                 GLOBAL_RUN_CONTEXT.task = task
@@ -440,10 +440,10 @@ def _end(coroutine: object) -> None:
     """
     for attempt in range(50):
         closed = True
-        for frame in reversed(chain(coroutine)):
+        for frame in reversed(await_chain(coroutine)):
             try:
                 if attempt > 2:
-                    break_off(frame.close)
+                    call_and_interrupt(frame.close)
                 else:
                     frame.close()
             except RuntimeError as error:

@@ -28,7 +28,18 @@ from trio.lowlevel import Abort
 from ..interpose import current as running
 from ..interpose import threads
 
-__all__ = ["ENDLESS", "Awaited", "Bell", "FewInstruments", "Given", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI"]
+__all__ = [
+    "ENDLESS",
+    "CallbackTimer",
+    "FewInstruments",
+    "HostGenerators",
+    "HostRunner",
+    "IdleTasks",
+    "NoIO",
+    "NoKI",
+    "ResumeValue",
+    "TimedWait",
+]
 __all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "Parking", "TimeLimit", "Timer"]
 __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
@@ -377,7 +388,7 @@ class Timer:
         raise NotImplementedError
 
 
-class Bell(Timer):
+class CallbackTimer(Timer):
     """A one-shot timer with a callback, at a quarter of the cost of a cancel scope.
 
     It shares the heap with cancel scopes, so it fires at the same time and in the same order as a scope would.
@@ -391,7 +402,7 @@ class Bell(Timer):
         _deadlines(runner).set(self, runner.clock.current_time() + seconds)
 
 
-class Nap(Timer):
+class SleepTimer(Timer):
     """An awaitable timer that implements sleeping without trio's cancel scope and exception."""
 
     __slots__ = ("_runner", "_task")
@@ -426,15 +437,15 @@ async def sleep_until(_machine: object, real: Callable[[float], Awaitable[None]]
         await real(deadline)
         return
     task: Task = GLOBAL_RUN_CONTEXT.task
-    await Nap(deadline)
+    await SleepTimer(deadline)
     if task._cancel_status.effectively_cancelled:  # cancelled at the instant of waking
         await trio.lowlevel.checkpoint_if_cancelled()
 
 
-class Awaited(Timer):
+class TimedWait(Timer):
     """A reusable wait with a timeout, for one task at a time.  Each use is `within`, `await`, `silence`.
 
-    It combines `Bell` and `Parking` without allocating objects for each wait.
+    It combines `CallbackTimer` and `Parking` without allocating objects for each wait.
     """
 
     __slots__ = ("_clock", "_deadlines", "_message", "_reschedule", "_task")
@@ -456,9 +467,9 @@ class Awaited(Timer):
     def __await__(self) -> Generator[object, Any, Any]:
         self._task = host_threads.context["task"]
         given = yield self._message
-        return given.value if type(given) is Given else given.unwrap()
+        return given.value if type(given) is ResumeValue else given.unwrap()
 
-    def give(self, value: Given | outcome.Error) -> bool:
+    def give(self, value: ResumeValue | outcome.Error) -> bool:
         """Resume the waiting task with a value or an error.  Return False if no task is waiting."""
         task, self._task = self._task, None
         if task is not None:
@@ -528,7 +539,7 @@ def _deadlines(runner: Runner) -> OrderedDeadlines:
     return runner.deadlines
 
 
-class Given(msgspec.Struct):
+class ResumeValue(msgspec.Struct):
     """A cheaper `outcome.Value` for resuming a task, without the check against unwrapping twice."""
 
     value: object
@@ -538,7 +549,7 @@ class Given(msgspec.Struct):
         return self.value
 
 
-_WOKEN = Given(None)
+_WOKEN = ResumeValue(None)
 
 
 class Parking:
@@ -562,7 +573,7 @@ class Parking:
     def __await__(self) -> Generator[object, Any, Any]:
         self.task = host_threads.context["task"]
         given = yield self._message
-        return given.value if type(given) is Given else given.unwrap()
+        return given.value if type(given) is ResumeValue else given.unwrap()
 
 
 SLEEPING = ((_timeouts, "sleep_until", sleep_until), (trio, "sleep_until", sleep_until))

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["Alarm", "NeverYieldsError", "Watchdog", "break_off", "break_off_in", "watchdog"]
+__all__ = ["Alarm", "NeverYieldsError", "Watchdog", "call_and_interrupt", "interrupt_thread", "watchdog"]
 
 _raise_in = ctypes.pythonapi.PyThreadState_SetAsyncExc
 _raise_in.argtypes = (ctypes.c_ulong, ctypes.py_object)
@@ -49,7 +49,7 @@ class Alarm(NamedTuple):
     where: str
 
 
-def break_off(call: Callable[[], None]) -> None:
+def call_and_interrupt(call: Callable[[], None]) -> None:
     """Call a function that may never return, and interrupt it at its first loop or call.
 
     No Python bytecode runs between setting the asynchronous exception and the call.
@@ -67,7 +67,7 @@ def break_off(call: Callable[[], None]) -> None:
         raise error
 
 
-def break_off_in(thread: int, ended: Callable[[], bool], *, times: int) -> None:
+def interrupt_thread(thread: int, ended: Callable[[], bool], *, times: int) -> None:
     """Interrupt another thread up to `times` times.  `ended` waits briefly and returns True once the thread has stopped."""
     for _ in range(times):
         _raise_in(thread, NeverYieldsError)

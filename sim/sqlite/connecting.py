@@ -8,7 +8,7 @@ import apsw
 
 from ..fs.process import files_of
 from ..interpose import current as running
-from .shared_memory import SharedMemory, give
+from .shared_memory import SharedMemory, attach_shared_memory
 from .vfs import NAME, full_name, register
 
 __all__ = ["connect"]
@@ -32,5 +32,5 @@ def connect(path: str, **options: Any) -> apsw.Connection:
     register()
     connection = apsw.Connection(path, vfs=NAME, **options)
     memories = files_of(machine).memories
-    give(connection, memories.setdefault(full_name(machine, path), SharedMemory()))
+    attach_shared_memory(connection, memories.setdefault(full_name(machine, path), SharedMemory()))
     return connection

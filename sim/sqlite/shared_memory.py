@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 import apsw
 
-__all__ = ["SharedMemory", "give"]
+__all__ = ["SharedMemory", "attach_shared_memory"]
 
 SLOTS = 8
 _OK, _BUSY = apsw.SQLITE_OK, apsw.SQLITE_BUSY
@@ -100,7 +100,7 @@ _copies: dict[int, tuple[_Methods, _Memories, dict[int, SharedMemory]]] = {}
 """For each method table's address: its extended copy, and the available and the used memory of each open file, by file address."""
 
 
-def give(connection: apsw.Connection, memory: SharedMemory) -> None:
+def attach_shared_memory(connection: apsw.Connection, memory: SharedMemory) -> None:
     """Attach shared memory to the main database file of a connection."""
     holder = ctypes.c_void_p()
     connection.file_control("main", apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(holder))

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from cli_runs import Killpoint
 
-from killpoint.cli.read_progress import Reading
+from killpoint.cli.read_progress import ReadProgress
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
 from killpoint.properties import Incident
@@ -125,11 +125,11 @@ def test_a_path_that_is_not_a_file_is_refused(killpoint: Killpoint, folder: Path
 
 
 def test_reading_can_be_interrupted(killpoint: Killpoint, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def pressed(_self: Reading, _done: int, _total: int) -> None:
+    def pressed(_self: ReadProgress, _done: int, _total: int) -> None:
         raise KeyboardInterrupt
 
     (folder / "h.edn").write_text(HISTORY)
-    monkeypatch.setattr(Reading, "__call__", pressed)
+    monkeypatch.setattr(ReadProgress, "__call__", pressed)
     for arguments in (("check", "h.edn", "--model", "register"), ("convert", "h.edn", "out", "--to", "edn")):
         ended = killpoint(*arguments)
         assert (ended.code, ended.out, ended.err) == (130, "", "interrupted\n")

@@ -17,7 +17,7 @@ from cli_runs import Killpoint
 from killpoint.explore.campaign import executors as pools
 from killpoint.explore.campaign.batch import Batch, Campaign
 from killpoint.explore.campaign.results import Results, ResultsError
-from killpoint.explore.campaign.sources import LocalSources, Source
+from killpoint.explore.campaign.sources import LocalSources, ModuleSource
 
 SCENARIO = """
 from killpoint import Scenario, operation, unique
@@ -131,12 +131,12 @@ def test_results_do_not_resume_after_a_helper_has_changed(killpoint: Killpoint) 
 
 def test_a_batch_of_code_that_was_edited_during_the_campaign_is_not_entered() -> None:
     with Results.of(Path("found.db"), Campaign("cell.py:Cell", 0), "code") as results:
-        results.add(0, Batch(0, sources={"helper": Source("helper.py", "before")}))
+        results.add(0, Batch(0, sources={"helper": ModuleSource("helper.py", "before")}))
         with pytest.raises(ResultsError, match="helper changed during the campaign"):
-            results.add(1, Batch(0, sources={"helper": Source("helper.py", "after")}))
+            results.add(1, Batch(0, sources={"helper": ModuleSource("helper.py", "after")}))
         assert list(results.seeds()) == [0]
 
 
 def test_a_missing_module_is_a_difference_unless_it_is_an_installed_package() -> None:
-    assert LocalSources().first_difference({"absent": Source("site-packages/absent.py", "1")}) is None
-    assert LocalSources().first_difference({"absent": Source("absent.py", "1")}) == "the module absent (absent.py)"
+    assert LocalSources().first_difference({"absent": ModuleSource("site-packages/absent.py", "1")}) is None
+    assert LocalSources().first_difference({"absent": ModuleSource("absent.py", "1")}) == "the module absent (absent.py)"

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from cli_runs import REGISTER, Killpoint, interrupted_after
 
-from killpoint.cli.console import Pulse
+from killpoint.cli.console import ProgressLog
 from killpoint.cli.interrupt import Interruptible
 from killpoint.sim import codec
 
@@ -147,7 +147,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
 
 
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("killpoint.cli.explore.Pulse", partial(Pulse, seconds=1e-9))
+    monkeypatch.setattr("killpoint.cli.explore.Pulse", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = ended.err.splitlines()
     assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults injected", lines[0])
@@ -157,7 +157,7 @@ def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: 
 
 def test_a_line_of_progress_comes_once_in_a_while(capsys: pytest.CaptureFixture[str]) -> None:
     now = 0.0
-    pulse = Pulse(quiet=False, clock=lambda: now)
+    pulse = ProgressLog(quiet=False, clock=lambda: now)
     for second in range(26):
         now = float(second)
         pulse.tell("exploring", second, 1_000, "fine")

@@ -12,7 +12,7 @@ from cli_runs import REGISTER, Killpoint
 
 from killpoint.cli import explore
 from killpoint.cli.arguments import parse
-from killpoint.cli.heartbeat import patient
+from killpoint.cli.heartbeat import watch_progress
 from killpoint.sim import codec
 from killpoint.sim.faults import Partition
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -31,7 +31,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
     options = parse(["explore", *arguments])
     options.examples = None
     capsys.readouterr()
-    with patient() as options.heartbeat:
+    with watch_progress() as options.heartbeat:
         return explore.run(options), capsys.readouterr().out
 
 

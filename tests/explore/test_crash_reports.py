@@ -7,7 +7,7 @@ import textwrap
 import pytest
 
 from killpoint import Scenario, faults, operation
-from killpoint.explore.crashes.script import scripted
+from killpoint.explore.crashes.script import load_script
 from killpoint.explore.explain.crashes import explain_crashes
 from killpoint.properties import Linearizable, Register
 from killpoint.report.crash_report import crash_report_lines
@@ -39,7 +39,7 @@ def reports(tmp_path, monkeypatch):
     def sweep(main, holds, *, keeps=(None, *KEEPS), define="def"):
         body = textwrap.indent(textwrap.dedent(main).strip(), "    ")
         (tmp_path / "app.py").write_text(f"{PRELUDE}{define} main():\n{body}\ndef check(printed):\n    assert {holds}\n")
-        scenario = scripted(tmp_path / "app.py")
+        scenario = load_script(tmp_path / "app.py")
         count = run(Schedule("app.py", 0), scenario).statistics.disk_operations
         for boundary in (*(Boundary("app", "disk", ordinal + 1) for ordinal in range(count)), Boundary("app", "ended", 1)):
             for keep in keeps:

@@ -11,7 +11,7 @@ from explore_scenarios import OneServer
 from replicated_register import ReplicatedRegister
 
 from killpoint import Host, faults
-from killpoint.explore.calibration import Crossing, choose
+from killpoint.explore.calibration import InjectionPoint, choose
 from killpoint.explore.generate import crossings, generate
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY
@@ -41,9 +41,9 @@ class Changing(OneServer):
 
 def test_points_are_distinguished_by_declared_roles_and_phases() -> None:
     found = crossings(Changing)
-    assert Crossing("starting", "", "disk", "disk:write") in found
-    assert Crossing("working", "leader", "killpoint", "tick") in found
-    assert Crossing("", "", "killpoint", "unreached") in found
+    assert InjectionPoint("starting", "", "disk", "disk:write") in found
+    assert InjectionPoint("working", "leader", "killpoint", "tick") in found
+    assert InjectionPoint("", "", "killpoint", "unreached") in found
     assert {(crossing.phase, crossing.role) for crossing in found} <= {("", ""), ("starting", ""), ("working", "leader")}
     assert list(found) == sorted(set(found))
 
@@ -62,8 +62,8 @@ def test_calibration_is_cached_and_deterministic() -> None:
 
 def test_rare_situations_are_chosen_as_often_as_common_ones() -> None:
     random = Random(1)
-    among = [Crossing("busy", "leader", "killpoint", f"k{number}") for number in range(20)]
-    among += [Crossing("election", "follower", "killpoint", "vote"), Crossing("election", "follower", "message", "send")]
+    among = [InjectionPoint("busy", "leader", "killpoint", f"k{number}") for number in range(20)]
+    among += [InjectionPoint("election", "follower", "killpoint", "vote"), InjectionPoint("election", "follower", "message", "send")]
     chosen = Counter(choose(random, among).event for _ in range(3000))
     assert 0.28 < chosen["vote"] / 3000 < 0.39
     assert 0.13 < chosen["send"] / 3000 < 0.21

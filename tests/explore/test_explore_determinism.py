@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from killpoint.explore.determinism.compare import WorkerError, check_determinism
+from killpoint.explore.determinism.compare import DeterminismWorkerError, check_determinism
 from killpoint.explore.determinism.report import divergence_lines
 
 PLANTED = Path(__file__).parent / "planted"
@@ -106,5 +106,5 @@ def test_a_failing_worker_reports_its_error(tmp_path: Path) -> None:
         "if os.environ.get('PYTHONHASHSEED') == '1':\n"
         "    raise RuntimeError('not today')\n"
     )
-    with pytest.raises(WorkerError, match="not today"):
+    with pytest.raises(DeterminismWorkerError, match="not today"):
         check_determinism(f"{broken}:X", schedules=2)

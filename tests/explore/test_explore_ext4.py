@@ -11,7 +11,7 @@ from killpoint import Cluster, Scenario, faults, machine, operation
 from killpoint.cli import main
 from killpoint.explore import ext4_check
 from killpoint.explore.ext4_check import Ext4Check, check_on_ext4, ext4_lines
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run
@@ -146,7 +146,7 @@ def test_explore_reports_the_check_and_searches_under_the_chosen_model(tmp_path,
 
 
 def test_a_test_reports_the_check_and_drops_saved_failures_of_a_weaker_model(tmp_path, monkeypatch):
-    with use(Options(examples=30, folder=tmp_path)):
+    with use(ExploreOptions(examples=30, folder=tmp_path)):
         with pytest.raises(PropertyFailedError, match="Does not occur under ext4 at this point"):
             machine(Replacer).TestCase().runTest()
         monkeypatch.setattr(Replacer, "persistence", "ext4")

@@ -13,7 +13,7 @@ from explore_scenarios import Forgetful
 from killpoint.explore import finding
 from killpoint.explore.campaign import search
 from killpoint.explore.finding import UNSHRUNK, found, limit
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 from killpoint.explore.shrink import Shrinker
 from killpoint.sim import codec
 from killpoint.sim.record import Record
@@ -173,6 +173,6 @@ def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     left = left.rename(left.with_suffix(".unshrunk.json"))
     kind = machine(Forgetful, examples=1)
     codec.write(left, record.schedule.replace(scenario=kind.reference))
-    with use(Options(folder=tmp_path)), pytest.raises(PropertyFailedError, match=r"Shrunk from \d+ actions to [1-9] ") as caught:
+    with use(ExploreOptions(folder=tmp_path)), pytest.raises(PropertyFailedError, match=r"Shrunk from \d+ actions to [1-9] ") as caught:
         kind.TestCase("runTest").runTest()
     assert list(tmp_path.iterdir()) == [caught.value.path]

@@ -16,7 +16,7 @@ from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.scenario import Scenario, ScenarioError
 from killpoint.sim.schedule import Call, Inject
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 
 MANY = 300
 
@@ -31,7 +31,7 @@ def test_a_schedule_depends_on_its_seed_and_number_only() -> None:
 @pytest.mark.parametrize("scenario", [OneServer, Rough, ReplicatedRegister, CivicTrust])
 def test_schedules_use_only_what_the_scenario_declares(scenario: type[Scenario]) -> None:
     for number in range(MANY // 3):
-        assert list(strangers(generate(scenario, 1, number), scenario)) == []
+        assert list(find_unknown_names(generate(scenario, 1, number), scenario)) == []
 
 
 def test_times_rise_and_actions_are_bounded() -> None:

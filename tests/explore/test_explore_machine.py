@@ -15,7 +15,7 @@ from replicated_register import ReplicatedRegister
 from killpoint import faults
 from killpoint.explore.catalog import reference_to
 from killpoint.explore.finding import save
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 from killpoint.report.text import failing_lines
 from killpoint.sim import codec
 from killpoint.sim.codec import ScheduleError
@@ -50,14 +50,14 @@ def empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def outcome(kind: type[ScenarioMachine], options: Options) -> unittest.TestResult:
+def outcome(kind: type[ScenarioMachine], options: ExploreOptions) -> unittest.TestResult:
     result = unittest.TestResult()
     with use(options):
         kind.TestCase("runTest").run(result)
     return result
 
 
-def failure(kind: type[ScenarioMachine], options: Options) -> PropertyFailedError:
+def failure(kind: type[ScenarioMachine], options: ExploreOptions) -> PropertyFailedError:
     with use(options), pytest.raises(PropertyFailedError) as caught:
         kind.TestCase("runTest").runTest()
     return caught.value
@@ -71,7 +71,7 @@ def stale_read() -> Record:
 
 
 def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
-    options = Options(examples=12)
+    options = ExploreOptions(examples=12)
     result = outcome(machine(OneServer), options)
     assert result.wasSuccessful()
     assert result.testsRun == 1
@@ -80,7 +80,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
 
 
 def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
-    failed = failure(machine(ReplicatedRegister), Options(seed=1))
+    failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1))
     lines = str(failed).splitlines()
     assert lines[0].startswith("Linearizable(Register) fails: ")
     (middle,) = [place for place, line in enumerate(lines) if line.startswith("Shrunk from ")]
@@ -96,7 +96,7 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
 
 
 def test_the_failing_schedule_is_saved_under_the_names_of_test_and_run() -> None:
-    failed = failure(machine(ReplicatedRegister), Options(seed=1, test="TestStale"))
+    failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1, test="TestStale"))
     filed = codec.read(failed.path, ReplicatedRegister)
     assert filed.failure is not None
     assert failed.path == Path(".killpoint") / f"TestStale-{filed.failure.digest[:8]}.json"
@@ -106,7 +106,7 @@ def test_the_failing_schedule_is_saved_under_the_names_of_test_and_run() -> None
 
 def test_the_seed_decides_what_is_drawn() -> None:
     def found(seed: int, folder: str) -> Schedule:
-        return codec.read(failure(machine(ReplicatedRegister), Options(seed=seed, folder=Path(folder))).path).schedule
+        return codec.read(failure(machine(ReplicatedRegister), ExploreOptions(seed=seed, folder=Path(folder))).path).schedule
 
     first = found(1, "a")
     assert found(1, "b") == first
@@ -115,26 +115,26 @@ def test_the_seed_decides_what_is_drawn() -> None:
 
 def test_a_failure_that_is_known_fails_at_once_and_again() -> None:
     kind = machine(ReplicatedRegister)
-    first = failure(kind, Options(seed=1))
-    again = failure(kind, Options(seed=2, examples=1))
+    first = failure(kind, ExploreOptions(seed=1))
+    again = failure(kind, ExploreOptions(seed=2, examples=1))
     assert again.path == first.path
     assert f"Has failed before: {first.path}; noise 0:" in str(again)
 
 
 def test_a_failure_saved_by_the_command_line_fails_the_test_too() -> None:
     path = save(stale_read(), ReplicatedRegister, Path(".killpoint"), ReplicatedRegister.label())
-    failed = failure(machine(ReplicatedRegister), Options(examples=1, test="TestStale"))
+    failed = failure(machine(ReplicatedRegister), ExploreOptions(examples=1, test="TestStale"))
     assert failed.path == path
     assert f"Has failed before: {path}; noise 0:" in str(failed)
     other = next(budget for budget in ("quorum-safe", "unlimited") if budget != codec.header(path).budget)
-    assert "Has failed before" not in str(failure(machine(ReplicatedRegister, budget=other), Options(seed=1)))
+    assert "Has failed before" not in str(failure(machine(ReplicatedRegister, budget=other), ExploreOptions(seed=1)))
 
 
 def test_a_saved_failure_that_no_longer_fits_is_skipped() -> None:
     record = stale_read()
     save(record, ReplicatedRegister, Path(".killpoint"), "TestOneServer")
     Path(".killpoint/TestOneServer-0.json").write_text("{")
-    assert outcome(machine(OneServer), Options(examples=3)).wasSuccessful()
+    assert outcome(machine(OneServer), ExploreOptions(examples=3)).wasSuccessful()
 
 
 def test_a_duplicate_property_is_reported_once() -> None:
@@ -146,7 +146,7 @@ def test_a_duplicate_property_is_reported_once() -> None:
 def test_a_replay_runs_this_schedule_and_nothing_else() -> None:
     record = stale_read()
     path = save(record, ReplicatedRegister, Path("elsewhere"), "x")
-    options = Options(replay=path, node="test_it.py::TestIt")
+    options = ExploreOptions(replay=path, node="test_it.py::TestIt")
     failed = failure(machine(ReplicatedRegister), options)
     assert f"Replayed: {path}; noise 0:" in str(failed)
     assert f"Replay:   pytest test_it.py::TestIt --killpoint-replay={path}" in str(failed)
@@ -157,7 +157,7 @@ def test_a_replay_runs_this_schedule_and_nothing_else() -> None:
 
 def test_a_replay_of_another_scenarios_schedule_is_refused() -> None:
     codec.write(Path("x.json"), STALE)
-    with use(Options(replay=Path("x.json"))), pytest.raises(ScheduleError, match=r"x\.json is not a schedule of OneServer"):
+    with use(ExploreOptions(replay=Path("x.json"))), pytest.raises(ScheduleError, match=r"x\.json is not a schedule of OneServer"):
         machine(OneServer).TestCase("runTest").runTest()
 
 
@@ -165,10 +165,10 @@ def test_the_corpus_is_replayed_before_anything_is_explored() -> None:
     record = stale_read()
     path = save(record, ReplicatedRegister, Path("corpus"), "found-in-march")
     codec.write(Path("corpus/another-scenario.json"), STALE.replace(scenario="civictrust", actions=()))
-    failed = failure(machine(ReplicatedRegister), Options(corpus=Path("corpus"), examples=1))
+    failed = failure(machine(ReplicatedRegister), ExploreOptions(corpus=Path("corpus"), examples=1))
     assert failed.path == path
     assert f"A schedule of the regression corpus: {path}" in str(failed)
-    assert outcome(machine(OneServer), Options(corpus=Path("corpus"), examples=3)).wasSuccessful()
+    assert outcome(machine(OneServer), ExploreOptions(corpus=Path("corpus"), examples=3)).wasSuccessful()
 
 
 def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replayed() -> None:
@@ -178,7 +178,7 @@ def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replaye
     save(other, ReplicatedRegister, Path(".killpoint"), "TestReplicatedRegister")
     save(other, ReplicatedRegister, Path("corpus"), "x")
     kind = machine(ReplicatedRegister)
-    told = str(failure(kind, Options(seed=1, corpus=Path("corpus"))))
+    told = str(failure(kind, ExploreOptions(seed=1, corpus=Path("corpus"))))
     assert "Shrunk from " in told
     assert "Has failed before" not in told
     assert "regression corpus" not in told
@@ -194,27 +194,27 @@ def test_a_corpus_works_from_any_working_folder(monkeypatch: pytest.MonkeyPatch)
     path = save(noted, ReplicatedRegister, Path("project/schedules").absolute(), "x")
     Path("elsewhere").mkdir()
     monkeypatch.chdir("elsewhere")
-    assert failure(machine(ReplicatedRegister), Options(corpus=path.parent, examples=1)).path == path
+    assert failure(machine(ReplicatedRegister), ExploreOptions(corpus=path.parent, examples=1)).path == path
 
 
 def test_an_invalid_file_in_the_corpus_is_an_error() -> None:
     Path("corpus").mkdir()
     Path("corpus/rotten.json").write_text('{"format": ')
-    (_, complaint), *_ = outcome(machine(OneServer), Options(corpus=Path("corpus"), examples=1)).errors
+    (_, complaint), *_ = outcome(machine(OneServer), ExploreOptions(corpus=Path("corpus"), examples=1)).errors
     assert "rotten.json, line 1: the file is cut off here" in complaint
 
 
 def test_a_replay_that_fails_differently_reports_the_change() -> None:
     record = stale_read()
     codec.write(Path("x.json"), record.schedule, failure=codec.Failure("NoCrash", "crash", "", ""))
-    failed = failure(machine(ReplicatedRegister), Options(replay=Path("x.json")))
+    failed = failure(machine(ReplicatedRegister), ExploreOptions(replay=Path("x.json")))
     assert "Replayed (it failed differently when it was saved: NoCrash): x.json" in str(failed)
 
 
 def test_a_mutant_is_explored_and_its_schedules_are_its_own() -> None:
-    failed = failure(machine(OneServer, mutant="deaf"), Options(seed=5))
+    failed = failure(machine(OneServer, mutant="deaf"), ExploreOptions(seed=5))
     assert codec.read(failed.path, OneServer).schedule.mutant == "deaf"
-    with use(Options(replay=failed.path)), pytest.raises(ScheduleError, match="not a schedule of OneServer"):
+    with use(ExploreOptions(replay=failed.path)), pytest.raises(ScheduleError, match="not a schedule of OneServer"):
         machine(OneServer).TestCase("runTest").runTest()
 
 
@@ -224,7 +224,7 @@ def test_an_unknown_mutant_is_refused_when_the_machine_is_made() -> None:
 
 
 def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
-    options = Options(examples=5)
+    options = ExploreOptions(examples=5)
     ((_, told),) = outcome(machine(Silent), options).failures
     assert re.search(r"NothingSucceededError: The system never served a client: none of \d+ operations was ok", told)
     assert "No ask was ok" in options.notes["vacuous"]
@@ -232,12 +232,12 @@ def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
 
 
 def test_a_failure_that_a_fresh_process_misses_is_reported_as_unconfirmed() -> None:
-    failed = failure(machine(Leaky), Options(seed=1))
+    failed = failure(machine(Leaky), ExploreOptions(seed=1))
     assert "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)" in str(failed)
 
 
 def test_arguments_come_from_their_strategies() -> None:
-    failed = failure(machine(Forgetful), Options(seed=3))
+    failed = failure(machine(Forgetful), ExploreOptions(seed=3))
     calls = [a for a in codec.read(failed.path, Forgetful).schedule.actions if isinstance(a, Call) and a.operation == "write"]
     assert calls
     assert all(a.arguments["value"] in range(1, 10) for a in calls)
@@ -251,5 +251,5 @@ def test_budget_holds_for_every_run() -> None:
         def teardown(self) -> None:
             budgets.append(self.cluster.schedule.budget)
 
-    assert outcome(Watched, Options()).wasSuccessful()
+    assert outcome(Watched, ExploreOptions()).wasSuccessful()
     assert budgets == ["unlimited"] * 3

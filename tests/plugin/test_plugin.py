@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from killpoint import Client, Failed, Host, Scenario, Schedule, operation
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.user_errors import AuthorError
@@ -54,7 +54,7 @@ class Refusing(Scenario):
 def everything_is_imported() -> None:
     """After a run inside this process pytester forgets what was imported during it; a second import would make second copies of
     classes, of Hypothesis's too.  So all that a test of a machine imports is imported before."""
-    with use(Options(examples=2)):
+    with use(ExploreOptions(examples=2)):
         machine(Refusing).TestCase("runTest").runTest()
 
 
@@ -279,7 +279,7 @@ class Misjudged(Refusing):
 
 
 def test_a_property_that_raises_gets_a_short_error() -> None:
-    with use(Options(examples=2, test="TestIt")), pytest.raises(AuthorError) as refused:
+    with use(ExploreOptions(examples=2, test="TestIt")), pytest.raises(AuthorError) as refused:
         machine(Misjudged).TestCase("runTest").runTest()
     told = str(refused.value)
     assert told.startswith("finish() of the property Misjudging returned None (")

@@ -10,7 +10,7 @@ from histories import FAILED, Answer, Invent, brute_force, operation, random_his
 from killpoint.properties import CasRegister, IssuanceLedger, KeyValue, MultiRegister, Mutex, Register, Specification, Status
 from killpoint.properties.history import Operation, Outcome, Value
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Memory, Search
+from killpoint.properties.linearizability.search import CacheLimit, LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict
 from killpoint.properties.linearizability.specialized.register import conflict as zones_conflict
 from killpoint.properties.specification import Refusal, State, call_of
@@ -159,7 +159,7 @@ def test_search_agrees_where_most_clients_crash(which: str) -> None:
         history = random_history(source, specification, invent, answer, source.randrange(8, 15), **options)
         judged = [one for one in history if one.outcome is not Outcome.FAIL]
         expected = brute_force(specification, judged)
-        assert Search(specification, judged).run(1 << 30) is expected, [one.describe() for one in judged]
+        assert LinearizationSearch(specification, judged).run(1 << 30) is expected, [one.describe() for one in judged]
         found[expected] += 1
     assert min(found.values()) > HISTORIES // 20, found
 
@@ -172,7 +172,7 @@ def test_interrupting_the_search_changes_nothing(turn: int) -> None:
     for _ in range(150):
         history = random_history(source, specification, invent, answer, size)
         judged = [one for one in history if one.outcome is not Outcome.FAIL]
-        whole, parted = Search(specification, judged), Search(specification, judged)
+        whole, parted = LinearizationSearch(specification, judged), LinearizationSearch(specification, judged)
         whole.run(1 << 30)
         while parted.run(turn) is None:
             pass
@@ -186,7 +186,7 @@ def test_search_without_a_cache_is_still_correct() -> None:
     for _ in range(200):
         history = random_history(source, specification, invent, answer, size)
         judged = [one for one in history if one.outcome is not Outcome.FAIL]
-        assert Search(specification, judged, memory=Memory(0)).run(1 << 30) is brute_force(specification, judged)
+        assert LinearizationSearch(specification, judged, memory=CacheLimit(0)).run(1 << 30) is brute_force(specification, judged)
 
 
 def unique_writes(history: list[Operation]) -> list[Operation]:
@@ -222,10 +222,10 @@ def test_zones_agree_with_the_search(make: Callable[[], Register | CasRegister])
         unique = unique_writes([one for one in history if one.outcome is not Outcome.FAIL])
         verdict = zones_conflict(specification, unique)
         assert verdict is not None
-        expected = Search(specification, unique).run(1 << 30)
+        expected = LinearizationSearch(specification, unique).run(1 << 30)
         assert expected is (not verdict.operations), [one.describe() for one in unique]
         if verdict.operations:
-            assert Search(specification, verdict.operations).run(1 << 30) is False, "the few operations named are no violation"
+            assert LinearizationSearch(specification, verdict.operations).run(1 << 30) is False, "the few operations named are no violation"
             reads = sum(operation.function == "read" for operation in verdict.operations)
             assert len(verdict.operations) <= 6 + reads
         found[expected] += 1

@@ -1,6 +1,6 @@
 """Times have one format in all messages, and are replaced by event indices if a history has none."""
 
-from killpoint.properties._support.time_format import moment, moments, spans, tells
+from killpoint.properties._support.time_format import format_intervals, format_time_pairs, format_timestamp, mentions_time
 from killpoint.properties.history import Operation, Outcome
 
 
@@ -11,23 +11,23 @@ def called(invoked: int, completed: int | None, unit: float) -> Operation:
 
 
 def test_seconds_have_three_decimals() -> None:
-    assert [moment(time) for time in (0.0, 0.25, 12.0)] == ["0.000 s", "0.250 s", "12.000 s"]
-    assert spans([called(1, 2, 0.1), called(3, None, 0.1)]) == ["0.100 s .. 0.200 s", "0.300 s .. ?"]
+    assert [format_timestamp(time) for time in (0.0, 0.25, 12.0)] == ["0.000 s", "0.250 s", "12.000 s"]
+    assert format_intervals([called(1, 2, 0.1), called(3, None, 0.1)]) == ["0.100 s .. 0.200 s", "0.300 s .. ?"]
 
 
 def test_submillisecond_intervals_get_more_decimals() -> None:
-    assert spans([called(1, 2, 1e-4), called(5, 9, 1e-4)]) == ["0.000100 s .. 0.000200 s", "0.000500 s .. 0.000900 s"]
-    assert moments((1.0, 1.000_000_2), (2.0, 3.0)) == [("1.000000000 s", "1.000000200 s"), ("2.000000000 s", "3.000000000 s")]
-    assert moment(4e-6) == "0.000004 s"
+    assert format_intervals([called(1, 2, 1e-4), called(5, 9, 1e-4)]) == ["0.000100 s .. 0.000200 s", "0.000500 s .. 0.000900 s"]
+    assert format_time_pairs((1.0, 1.000_000_2), (2.0, 3.0)) == [("1.000000000 s", "1.000000200 s"), ("2.000000000 s", "3.000000000 s")]
+    assert format_timestamp(4e-6) == "0.000004 s"
 
 
 def test_counters_and_missing_times_are_shown_as_event_indices() -> None:
     """Some recorders number their events where others have nanoseconds."""
     for unit in (0.0, 1e-9):
-        assert spans([called(0, 1, unit), called(7, None, unit)]) == ["#0 .. #1", "#7 .. ?"]
+        assert format_intervals([called(0, 1, unit), called(7, None, unit)]) == ["#0 .. #1", "#7 .. ?"]
 
 
 def test_a_time_is_recognised_in_a_line_at_any_precision() -> None:
-    assert tells("c read()   0.100 s .. 0.200 s", 0.1)
-    assert tells("c read()   0.100400 s .. 0.100900 s", 0.1004)
-    assert not tells("c read()   0.100400 s .. 0.100900 s", 0.1005)
+    assert mentions_time("c read()   0.100 s .. 0.200 s", 0.1)
+    assert mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1004)
+    assert not mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1005)

@@ -20,7 +20,7 @@ from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report import spacetime
 from killpoint.report.formatting import value_text
 from killpoint.report.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
-from killpoint.report.spacetime_data import Table
+from killpoint.report.spacetime_data import SpacetimeTable
 from killpoint.report.text import run_lines, schedule_lines
 from killpoint.sim.record import Record, Statistics
 from killpoint.sim.schedule import Call, Schedule
@@ -34,13 +34,13 @@ ASSETS = Path(report.__path__[0]) / "assets"
 SCRIPTS = "".join((ASSETS / name).read_text(encoding="utf-8") for name in spacetime._SCRIPTS)
 
 
-def table(page: str) -> Table:
+def table(page: str) -> SpacetimeTable:
     found = re.search(r'<script type="application/json" class="data">(.*?)</script>', page, re.DOTALL)
     assert found is not None
-    return msgspec.convert(json.loads(found[1]), Table)
+    return msgspec.convert(json.loads(found[1]), SpacetimeTable)
 
 
-def events(data: Table) -> list[tuple[int, float, str, str, int | None, dict[str, str]]]:
+def events(data: SpacetimeTable) -> list[tuple[int, float, str, str, int | None, dict[str, str]]]:
     """Microseconds, height, kind, host, position of the cause, details: decoded as the script does it."""
     rows: list[tuple[int, float, str, str, int | None, dict[str, str]]] = []
     flat, clock, height, counters = iter(data.events), 0, 0, Counter[tuple[str, int]]()
@@ -62,7 +62,7 @@ def events(data: Table) -> list[tuple[int, float, str, str, int | None, dict[str
     return rows
 
 
-def sends(data: Table) -> list[tuple[str, bool]]:
+def sends(data: SpacetimeTable) -> list[tuple[str, bool]]:
     """Type and routine of each message, in order; from the shapes of the events."""
     shapes, flat, place = data.shapes, data.events, 0
     found = []

@@ -7,7 +7,7 @@ from report_records import raft_record
 from killpoint.properties.history import Complete, History, Invoke, Outcome
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report import text
-from killpoint.report.formatting import call_text, clean, counted, duration, event_text, short, value_text
+from killpoint.report.formatting import call_text, clean, duration, event_text, format_count, short, value_text
 from killpoint.sim.fault import Fault
 from killpoint.sim.faults import Kill, Partition, PowerLoss
 from killpoint.sim.faults.partition import SHAPES
@@ -285,7 +285,7 @@ def test_values_and_durations() -> None:
 def test_calls_and_counts_read_as_they_would_be_written() -> None:
     calls = [call_text("write", argument) for argument in (None, 5, (1, 2), (5,), ())]
     assert calls == ["write()", "write(5)", "write(1, 2)", "write((5,))", "write(())"]
-    assert [counted(number, "run") for number in (0, 1, 2, 2_000)] == ["0 runs", "1 run", "2 runs", "2,000 runs"]
+    assert [format_count(number, "run") for number in (0, 1, 2, 2_000)] == ["0 runs", "1 run", "2 runs", "2,000 runs"]
 
 
 def test_a_delayed_fault_shows_its_injection_time() -> None:

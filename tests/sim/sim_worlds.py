@@ -13,7 +13,7 @@ from killpoint.sim import faults
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.scenario import Client, Failed, Scenario, Unknown, operation, unique
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 STEADY = settings(derandomize=True, database=None, deadline=None)
@@ -39,7 +39,7 @@ def open_world(*programs, noise=None, overrides=(), seed=0, keep=False, boot=Tru
 def at_boundary(world, host, event, strike, ordinal=1):
     """Call `strike` when a host next crosses a boundary."""
     machine = world.machines[host]
-    machine.arm(Armed(0, event, None, "", ordinal, strike))
+    machine.arm(ArmedFault(0, event, None, "", ordinal, strike))
 
 
 async def idle(host):

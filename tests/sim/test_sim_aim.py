@@ -11,7 +11,7 @@ from killpoint import Client, Host, Scenario, faults, operation
 from killpoint.sim.faults import PowerLoss
 from killpoint.sim.record import Strike
 from killpoint.sim.schedule import Boundary, Inject, Schedule
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.session import run
 from killpoint.sim.targeting import UNSYNCED
 
@@ -56,7 +56,7 @@ class Careful(Scenario):
 def struck(host: str, ordinal: int = 1) -> Strike:
     action = Inject(0.5, PowerLoss(target="any" if host == "any" else host, duration=0.1), Boundary(host, UNSYNCED, ordinal))
     schedule = Schedule("Careful", 0, (action,))
-    assert not list(strangers(schedule, Careful))
+    assert not list(find_unknown_names(schedule, Careful))
     (strike,) = run(schedule, Careful).strikes
     return strike
 

@@ -6,7 +6,7 @@ from typing import ClassVar
 
 import trio
 
-from killpoint.sim.call_targets import Sendings
+from killpoint.sim.call_targets import ClientSendTrace
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Client, Scenario, operation
 from killpoint.sim.schedule import Call, Schedule
@@ -55,7 +55,7 @@ class Rounds(Scenario):
 def ran(*actions: Call) -> Record:
     schedule = Schedule("x", seed=1, actions=actions)
     record = run(schedule, Rounds, trace=True)
-    assert run(schedule, Rounds, trace_to=Sendings()).asked == record.asked
+    assert run(schedule, Rounds, trace_to=ClientSendTrace()).asked == record.asked
     assert run(schedule, Rounds).asked == {}
     return record
 

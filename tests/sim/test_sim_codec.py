@@ -353,8 +353,8 @@ def test_an_interrupted_write_leaves_nothing(tmp_path, monkeypatch):
 def test_line_of_locates_a_field(tmp_path):
     path = tmp_path / "s.json"
     path.write_text(GOOD)
-    assert codec.line_of(path, "seed") == ", line 5"
-    assert codec.line_of(path, "nothing") == ""
+    assert codec.locate_field(path, "seed") == ", line 5"
+    assert codec.locate_field(path, "nothing") == ""
 
 
 KEYS = ("first key", "x", ("a", "pair of", "words"))

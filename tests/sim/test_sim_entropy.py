@@ -3,7 +3,7 @@
 import trio
 from sim_worlds import idle, open_world
 
-from killpoint.sim.entropy import STRETCH, Entropy
+from killpoint.sim.entropy import RESEED_INTERVAL, Entropy
 
 
 def draws(moments, *, seed=0, kill_at=None):
@@ -51,7 +51,7 @@ def test_hosts_draw_their_own_numbers_and_no_incarnation_repeats_an_earlier_one(
         for _ in range(50):
             world.kill(world.machines["n1"])
             world.restart(world.machines["n1"])
-            world.advance(STRETCH / 10)
+            world.advance(RESEED_INTERVAL / 10)
     assert len(drawn) == 51  # the first was killed before it drew
     assert len(set(drawn)) == 51
 
@@ -69,9 +69,9 @@ def test_every_random_method_uses_the_current_interval():
         for method in methods:
             one, other = Entropy(world, "n1"), Entropy(world, "n1")
             other.random()
-            world.advance(2 * STRETCH)
+            world.advance(2 * RESEED_INTERVAL)
             one.random()
-            world.advance(2 * STRETCH)
+            world.advance(2 * RESEED_INTERVAL)
             assert method(one) == method(other)
 
 
@@ -80,7 +80,7 @@ def test_numbers_are_uniform_across_intervals():
         source = Entropy(world, "n1")
         numbers = []
         for _ in range(500):
-            world.advance(STRETCH)
+            world.advance(RESEED_INTERVAL)
             numbers.append(source.random())
     assert 0.45 < sum(numbers) / len(numbers) < 0.55
     assert len(set(numbers)) == 500

@@ -10,7 +10,7 @@ from killpoint.properties import Linearizable, Specification, UniqueIds
 from killpoint.properties.history import Complete, Incident, Invoke, Observe, Outcome
 from killpoint.properties.specification import SpecificationError
 from killpoint.properties.verdict import Status, Verdict, verdict_of
-from killpoint.sim.monitoring import PropertyError, interrupted
+from killpoint.sim.monitoring import PropertyError, verdict_after_stop
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
@@ -185,8 +185,8 @@ def test_a_periodic_monitor_reports_when_another_stops_the_run(ids: tuple[int, i
     for place, number in enumerate(ids):
         assert monitor.feed(Invoke(2 * place, 0.0, "c1", place, "generate")) is None
         assert monitor.feed(Complete(2 * place + 1, 0.0, "c1", place, Outcome.OK, number)) is None
-    assert interrupted(prop, monitor).status is status
-    assert interrupted(prop, Sound()).status is Status.UNKNOWN
+    assert verdict_after_stop(prop, monitor).status is status
+    assert verdict_after_stop(prop, Sound()).status is Status.UNKNOWN
 
 
 @pytest.mark.parametrize("kind", [Counting, CountingMore, CountingForItself])

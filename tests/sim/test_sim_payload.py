@@ -220,9 +220,9 @@ def test_different_values_have_different_forms(one, other):
 
 def test_the_form_of_a_set_does_not_depend_on_the_hash_seed():
     code = (
-        "from killpoint.sim.payload import encode; from killpoint.sim.digest import canonical;"
+        "from killpoint.sim.payload import encode; from killpoint.sim.digest import encode_detail;"
         "words = frozenset(map(str, range(50)));"
-        "print((encode((words, 1), 'a', 'b') + canonical({'words': words, 'set': {*words}})).hex())"
+        "print((encode((words, 1), 'a', 'b') + encode_detail({'words': words, 'set': {*words}})).hex())"
     )
     forms = {
         subprocess.run([sys.executable, "-c", code], env={"PYTHONHASHSEED": seed}, capture_output=True, text=True, check=True).stdout

@@ -11,7 +11,7 @@ from killpoint.properties import Linearizable, Register
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
-from killpoint.sim.validation import problems
+from killpoint.sim.validation import scenario_problems
 
 
 async def node(host: Host) -> None:
@@ -138,13 +138,13 @@ class Ordinary(Sound):
 
 
 def test_user_attributes_are_not_reported() -> None:
-    assert list(problems(Ordinary)) == []
+    assert list(scenario_problems(Ordinary)) == []
 
 
 def test_the_scenarios_that_come_with_killpoint_raise_no_alarm() -> None:
     for scenario in map(find_scenario, scenario_names()):
         for mutant in (None, *scenario.mutants):
-            assert list(problems(scenario.mutant(mutant))) == []
+            assert list(scenario_problems(scenario.mutant(mutant))) == []
 
 
 def test_assigning_a_mapping_to_mutant_is_rejected_at_once() -> None:

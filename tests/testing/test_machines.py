@@ -15,7 +15,7 @@ from small_systems import Correct, Forgetful, StaleReads, Stuck
 import killpoint
 from killpoint import Cluster, ClusterMachine, KillpointWarning, PropertyFailedError, faults, machine
 from killpoint.explore.generate import generate
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 from killpoint.properties import Compose, Durable, Linearizable, NoDuplicates, Progress, Register
 from killpoint.sim.scenario import ScenarioError
 from killpoint.strategies import schedules
@@ -30,7 +30,7 @@ def own(**values):
 
 
 def run_test(kind, **options):
-    chosen = Options(**options)
+    chosen = ExploreOptions(**options)
     with use(chosen):
         kind.TestCase("runTest").runTest()
     return chosen.notes

@@ -37,10 +37,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print("interrupted", file=sys.stderr)  # noqa: T201  # command-line output
         return INTERRUPTED
     except Exception as error:
-        from .errors import UnhealthyError, sentence_of, unknown  # noqa: PLC0415  # imported late to keep start-up fast
+        from .errors import UnhealthyError, describe_expected_error, unknown  # noqa: PLC0415  # imported late to keep start-up fast
         from .output import escape  # noqa: PLC0415
 
-        sentence = sentence_of(error)
+        sentence = describe_expected_error(error)
         if sentence is None:
             raise
         print(f"civictrust: {escape(sentence)}", file=sys.stderr)  # noqa: T201

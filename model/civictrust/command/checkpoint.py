@@ -5,14 +5,14 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Iterator
 
-from ....properties._support.atomic_write import write_whole
+from ....properties._support.atomic_write import write_atomically
 from ....real.service.clock import now
 from ...raft import Snapshot
 from ..checkpoint import Checkpoint, checkpoint_parts
 from ..ledger import Ledger
 from .arguments import GOOD
 from .cluster import Client
-from .errors import NobodyKnowsError
+from .errors import UnknownOutcomeError
 from .output import show
 
 
@@ -21,12 +21,12 @@ def run(options: Namespace) -> int:
     client = Client(options)
     kind, data = client.ask(("snapshot",), client.signer(), attempt=options.timeout)
     if kind != "snapshot" or not isinstance(data, bytes):
-        raise NobodyKnowsError(f"the cluster could not take a checkpoint: {data}")
+        raise UnknownOutcomeError(f"the cluster could not take a checkpoint: {data}")
     issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
     ledger = Ledger.load(issuers, Snapshot.decode(data).data)
     checkpoint = Checkpoint.of(ledger, data, now())
     # The write is atomic, so a missing document leaves no partial file.
-    write_whole(options.file, checkpoint_parts(checkpoint, _documents(client, ledger)))
+    write_atomically(options.file, checkpoint_parts(checkpoint, _documents(client, ledger)))
     facts = {"file": str(options.file), "index": checkpoint.index, "state_hash": checkpoint.state_hash, "documents": len(ledger.entries)}
     show(
         options,
@@ -41,5 +41,5 @@ def _documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
     digests = list(dict.fromkeys(entry.digest for entry in ledger.entries))
     for digest, content in zip(digests, client.read_contents(digests), strict=True):
         if content is None:
-            raise NobodyKnowsError(f"no reachable node has document {digest[:16]}: start all nodes, see civictrust status")
+            raise UnknownOutcomeError(f"no reachable node has document {digest[:16]}: start all nodes, see civictrust status")
         yield content

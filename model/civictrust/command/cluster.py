@@ -12,8 +12,8 @@ from time import monotonic, sleep
 
 from ....properties.history import Value
 from ....real.service.auth import Signer
-from ....real.service.client import Connection, NoAnswerError, UnreachableError
-from .errors import NobodyKnowsError
+from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
+from .errors import UnknownOutcomeError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
 from .output import rows_of
 
@@ -48,9 +48,9 @@ class Client:
         operator = read(self._options.key or self._options.cluster / OPERATOR, Operator)
         return Signer(operator.name, bytes.fromhex(operator.secret))
 
-    def _connection(self, name: str, signer: Signer | None, timeout: float) -> Connection:
+    def _connection(self, name: str, signer: Signer | None, timeout: float) -> ServiceConnection:
         address = self.cluster.log if name == LOG else self.cluster.nodes[name]
-        return Connection(parse_address(address), self.cluster.name, signer, timeout=timeout, name=name)
+        return ServiceConnection(parse_address(address), self.cluster.name, signer, timeout=timeout, name=name)
 
     def ask(self, body: Value, signer: Signer | None = None, *, attempt: float = ATTEMPT) -> tuple[Value, ...]:
         """Send a request to the leader and return its reply.  Wait up to `attempt` seconds for each node.
@@ -85,7 +85,7 @@ class Client:
             if not turn % len(names):
                 sleep(PAUSE)
         details = "; ".join(f"{name}: {why}" for name, why in failures.items())
-        raise NobodyKnowsError(f"the cluster gave no final answer within {self._timeout:g} s ({details}); see civictrust status")
+        raise UnknownOutcomeError(f"the cluster gave no final answer within {self._timeout:g} s ({details}); see civictrust status")
 
     def ask_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
         """Send a request and return the rows of the reply as dictionaries with the keys `fields`.
@@ -95,7 +95,7 @@ class Client:
         """
         answer = self.ask(body)
         if answer[:1] == ("rejected",):
-            raise NobodyKnowsError(f"the leader does not support the request {body[0]!r}: upgrade all nodes, see civictrust status")
+            raise UnknownOutcomeError(f"the leader does not support the request {body[0]!r}: upgrade all nodes, see civictrust status")
         return rows_of(answer, fields)
 
     def ask_each(self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL) -> Asked:

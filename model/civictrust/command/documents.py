@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ....properties.history import Value
-from ....real.service.clock import written
+from ....real.service.clock import format_utc_time
 from ..document import parse_signed
 from .arguments import GOOD, UNKNOWN
 from .cluster import Client
@@ -51,7 +51,7 @@ def run(options: Namespace) -> int:
         stored = None if content is None else parse_signed(content).document
         subject = "(unavailable)" if stored is None else _shorten(stored.subject)
         time = document["time"]
-        document["time"] = written(time) if isinstance(time, int | float) and time else None
+        document["time"] = format_utc_time(time) if isinstance(time, int | float) and time else None
         document["issuer"] = stored and stored.issuer
         document["subject"] = stored.subject if stored is not None and options.json else None  # the table needs only shortened subjects
         # The verdict comes last, so that a crafted subject cannot be mistaken for it.

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-__all__ = ["BadInputError", "NobodyKnowsError", "UnhealthyError", "sentence_of", "unknown"]
+__all__ = ["BadInputError", "UnhealthyError", "UnknownOutcomeError", "describe_expected_error", "unknown"]
 
 
 class BadInputError(ValueError):
     """The user's input is invalid.  The exit code is 3."""
 
 
-class NobodyKnowsError(Exception):
+class UnknownOutcomeError(Exception):
     """No answer came in time, so the state or the outcome is unknown.  The exit code is 2."""
 
 
@@ -19,10 +19,10 @@ class UnhealthyError(Exception):
 
 def unknown(error: BaseException) -> bool:
     """Return True if the error means that the outcome is unknown."""
-    return isinstance(_leaf(error), NobodyKnowsError)
+    return isinstance(_leaf(error), UnknownOutcomeError)
 
 
-def sentence_of(error: BaseException) -> str | None:
+def describe_expected_error(error: BaseException) -> str | None:
     """Return the message for an expected error, or None for a bug that should show its traceback."""
     from ....real.service.client import RefusedError  # noqa: PLC0415  # commands that need no network do not load it
     from ....real.service.lifecycle import ServiceError  # noqa: PLC0415
@@ -30,7 +30,7 @@ def sentence_of(error: BaseException) -> str | None:
     from ..store import StoreCorruptionError  # noqa: PLC0415
 
     leaf = _leaf(error)
-    expected = (BadInputError, NobodyKnowsError, RefusedError, ServiceError, StoreCorruptionError, UnhealthyError, WalCorruptionError)
+    expected = (BadInputError, UnknownOutcomeError, RefusedError, ServiceError, StoreCorruptionError, UnhealthyError, WalCorruptionError)
     if isinstance(leaf, expected):
         return str(leaf)
     if isinstance(leaf, OSError):

@@ -22,7 +22,7 @@ from typing import TypeVar
 
 import msgspec
 
-from ....properties._support.atomic_write import write_whole
+from ....properties._support.atomic_write import write_atomically
 from ....real.service.protocol import Address
 from .errors import BadInputError
 
@@ -130,7 +130,7 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
     whole["checksum"] = _checksum(whole)
     usual = os.umask(0o022 if isinstance(content, Cluster | Revocations) else 0o077)
     try:
-        write_whole(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
+        write_atomically(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
     finally:
         os.umask(usual)
 

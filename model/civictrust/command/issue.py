@@ -13,7 +13,7 @@ from ....real.service.clock import now
 from ..document import MAX_TEXT, canonical_text
 from .arguments import GOOD
 from .cluster import Client
-from .errors import BadInputError, NobodyKnowsError
+from .errors import BadInputError, UnknownOutcomeError
 from .output import escape, show
 
 
@@ -27,8 +27,8 @@ def run(options: Namespace) -> int:
     again = f"the document may have been issued: repeat the command with --request {shlex.quote(request)}"
     try:
         reply = client.ask(("issue", request, options.issuer, subject, now()), client.signer())
-    except NobodyKnowsError as error:
-        raise NobodyKnowsError(f"{error}; {again}") from None
+    except UnknownOutcomeError as error:
+        raise UnknownOutcomeError(f"{error}; {again}") from None
     except KeyboardInterrupt:
         print(escape(again), file=sys.stderr)  # noqa: T201  # Without the name, a repeat could issue the document twice.
         raise
@@ -40,7 +40,7 @@ def run(options: Namespace) -> int:
             raise BadInputError(f"{request} was not issued: an earlier request of that name was aborted; choose another name")
         case (_, why):
             raise BadInputError(f"{request} was not issued: {why}")
-    raise NobodyKnowsError(f"this version does not understand the cluster's reply: {reply}")
+    raise UnknownOutcomeError(f"this version does not understand the cluster's reply: {reply}")
 
 
 def _read(path: Path) -> str:

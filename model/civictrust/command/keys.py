@@ -11,13 +11,13 @@ from collections.abc import Sequence
 
 from ....properties.history import Value
 from ....real.service.auth import new_secret
-from ....real.service.clock import now, parse_moment, written
+from ....real.service.clock import format_utc_time, now, parse_moment
 from ..health import MAX_SKEW
 from ..ledger import KeyUse
 from .arguments import GOOD
 from .cluster import Client
 from .documents import documents_of
-from .errors import BadInputError, NobodyKnowsError, sentence_of
+from .errors import BadInputError, UnknownOutcomeError, describe_expected_error
 from .installation import REVOCATIONS, Revocation
 from .output import count, show, table
 from .revocations import record_revocation
@@ -50,14 +50,14 @@ def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
     """Send a key change and return its log index.  `if_unknown` is the advice to show if no answer comes."""
     try:
         reply = client.ask(request, client.signer())
-    except NobodyKnowsError as error:
-        raise NobodyKnowsError(f"{error}; {if_unknown}") from None
+    except UnknownOutcomeError as error:
+        raise UnknownOutcomeError(f"{error}; {if_unknown}") from None
     match reply:
         case ("registered" | "rotated" | "revoked", int(index)):
             return index
         case (_, why):
             raise BadInputError(f"nothing was changed: {why}")
-    raise NobodyKnowsError(f"this version does not understand the cluster's reply: {reply}")
+    raise UnknownOutcomeError(f"this version does not understand the cluster's reply: {reply}")
 
 
 # -- register and rotate ------------------------------------------------------------------------------
@@ -120,12 +120,12 @@ def _revoke(options: Namespace, client: Client) -> None:
     try:
         suspect = _count_suspect(client, options.name)
         own = [row for row in _read_keys(client) if row["issuer"] == keys[options.name]["issuer"]]
-    except NobodyKnowsError as error:
-        raise NobodyKnowsError(f"{lines[0]}, but its documents could not be counted: {error}; repeat the command") from None
+    except UnknownOutcomeError as error:
+        raise UnknownOutcomeError(f"{lines[0]}, but its documents could not be counted: {error}; repeat the command") from None
     if since is None:
         lines.append("without --since no document becomes suspect; if the key was stolen, repeat the command with --since TIME")
     else:
-        lines.append(f"{count(suspect - before, 'document')} became suspect, signed since {written(since)}; {suspect:,} in all")
+        lines.append(f"{count(suspect - before, 'document')} became suspect, signed since {format_utc_time(since)}; {suspect:,} in all")
     overlapping = [row["key"] for row in own if row["status"] == "overlap"]
     active = next((row["key"] for row in own if row["status"] == "active"), None)
     lines += [f"{key} is in its overlap, so its signatures are still accepted; revoke it too if it may be stolen" for key in overlapping]
@@ -145,7 +145,7 @@ def _parse_since(text: str) -> float:
         raise BadInputError(str(error)) from None
     if since > now():
         advice = "Z means UTC; give your own offset, such as +02:00, or write 2h for two hours ago"
-        raise BadInputError(f"nothing was changed: --since {text} is in the future, it is now {written(now())}; {advice}")
+        raise BadInputError(f"nothing was changed: --since {text} is in the future, it is now {format_utc_time(now())}; {advice}")
     return max(since, 0.0)  # No document is older than 1970, and a much earlier time has no date to print.
 
 
@@ -158,5 +158,5 @@ def _record(options: Namespace, revocation: Revocation) -> list[str]:
     try:
         record_revocation(options.cluster, revocation)
     except (BadInputError, OSError) as error:
-        return [f"it is not recorded in {REVOCATIONS} ({sentence_of(error)}); write it down, to repeat it after a restore"]
+        return [f"it is not recorded in {REVOCATIONS} ({describe_expected_error(error)}); write it down, to repeat it after a restore"]
     return []

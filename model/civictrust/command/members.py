@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from .arguments import FAILED, GOOD
 from .cluster import Client
-from .errors import BadInputError, NobodyKnowsError
+from .errors import BadInputError, UnknownOutcomeError
 from .output import show
 
 
@@ -20,7 +20,7 @@ def run(options: Namespace) -> int:
                 if facts.get("role") == "leader":
                     show(options, {"members": facts["members"]}, "\n".join(facts["members"]))
                     return GOOD
-        raise NobodyKnowsError("there is no leader, so the current members are unknown; see civictrust status")
+        raise UnknownOutcomeError("there is no leader, so the current members are unknown; see civictrust status")
     if options.node not in client.cluster.nodes:
         raise BadInputError(f"there is no node {options.node!r}; create it with civictrust address NAME=HOST:PORT")
     match client.ask((f"{options.action}-member", options.node), client.signer(), attempt=options.timeout):

@@ -17,7 +17,7 @@ import msgspec
 import trio
 
 from ....real.service import background
-from ....real.service.clock import written
+from ....real.service.clock import format_utc_time
 from ....real.service.disk import MARKS, FreshDisk
 from ...raft import RaftStorage, Snapshot
 from ..checkpoint import check_documents, check_revocations, check_state, read_checkpoint
@@ -44,7 +44,7 @@ def run(options: Namespace) -> int:
     nodes = [read(folder / NODE, Node) for folder in folders]
     recorded = read_revocations(options.cluster)
     for folder in folders:
-        if background.holder(folder / LOCK) is not None:
+        if background.find_lock_holder(folder / LOCK) is not None:
             raise BadInputError(f"{folder.name} is running: stop all nodes before a restore")
         if (folder / DATA).exists() and any((folder / DATA).iterdir()):
             raise BadInputError(f"{folder / DATA} has data already: a restore needs empty data folders; move it to a safe place first")
@@ -70,7 +70,7 @@ def run(options: Namespace) -> int:
         "state_hash": checkpoint.state_hash,
         "documents": msgspec.to_builtins(standing),
         "revocations": len(checkpoint.revocations),
-        "taken": written(checkpoint.time),
+        "taken": format_utc_time(checkpoint.time),
         "warning": LOST,
         "repeat": lost,
     }
@@ -81,7 +81,7 @@ def run(options: Namespace) -> int:
         f"{', '.join(folder.name for folder in folders)} have the state {checkpoint.state_hash} at index {checkpoint.index}",
         f"{standing.verified} documents verify: {standing.valid} valid, {standing.suspect} suspect, {standing.revoked} revoked",
         f"{len(checkpoint.revocations)} revocations are restored",
-        f"WARNING: the checkpoint is from {written(checkpoint.time)}; {LOST}",
+        f"WARNING: the checkpoint is from {format_utc_time(checkpoint.time)}; {LOST}",
         f"{REVOCATIONS} lists {'these' if lost else 'no'} revocations to repeat; it omits any made elsewhere or by an earlier release",
         *(f"  {command}" for command in lost),
         "next: start all processes, repeat the revocations and rotations, then issue a document and verify it",

@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
-from ....real.service.clock import written
+from ....real.service.clock import format_utc_time
 from ..ledger import KeyUse
 from ..timeline import KeyStatus
 from .installation import REVOCATIONS, Revocation, Revocations, read, write
@@ -67,5 +67,5 @@ def find_lost(revocations: Iterable[Revocation], keys: Iterable[KeyUse]) -> list
 
 def repeat_command(revocation: Revocation) -> str:
     """Return the command that makes the revocation again."""
-    since = () if revocation.since is None else ("--since", written(revocation.since))
+    since = () if revocation.since is None else ("--since", format_utc_time(revocation.since))
     return shlex.join(("civictrust", "keys", "revoke", revocation.key, *since))

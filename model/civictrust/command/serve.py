@@ -10,14 +10,14 @@ from pathlib import Path
 
 import trio
 
-from ....properties._support.atomic_write import write_whole
+from ....properties._support.atomic_write import write_atomically
 from ....real.service import background
-from ....real.service.client import Connection, NoAnswerError, UnreachableError
+from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
 from ....real.service.disk import ServiceDisk
-from ....real.service.host import Identity, ServiceHost
-from ....real.service.lifecycle import live, locked
-from ....real.service.peers import Cluster
-from ....real.service.status_log import Journal
+from ....real.service.host import ServiceConfig, ServiceHost
+from ....real.service.lifecycle import locked, run_service
+from ....real.service.peers import ClusterConfig
+from ....real.service.status_log import StatusLog
 from ....sim.host import Host, Program
 from ...transparency import transparency_log
 from ...wal.ordinary import make_directory
@@ -61,7 +61,7 @@ def _detach(node: Node, folder: Path, options: Namespace) -> None:
     Raises:
         UnhealthyError: The process was already running but is hung or has just exited.
     """
-    process = background.holder(folder / LOCK)
+    process = background.find_lock_holder(folder / LOCK)
     if process is None:
         if is_serving(node):
             raise BadInputError(f"{node.name} serves at {node.listen} already, from another folder or machine; stop that process first")
@@ -74,7 +74,7 @@ def _detach(node: Node, folder: Path, options: Namespace) -> None:
     else:
         until = time.monotonic() + options.timeout
         while not is_serving(node):
-            if background.holder(folder / LOCK) != process:
+            if background.find_lock_holder(folder / LOCK) != process:
                 raise UnhealthyError(f"{node.name} (process {process}) has just exited; repeat the command")
             if time.monotonic() > until:
                 raise UnhealthyError(
@@ -89,7 +89,7 @@ def _detach(node: Node, folder: Path, options: Namespace) -> None:
 def is_serving(node: Node) -> bool:
     """Return True if the process answers a request.  Connecting is not enough, because it listens before recovery, which may fail."""
     try:
-        with Connection(parse_address(node.listen), node.cluster, timeout=0.5, name=node.name) as connection:
+        with ServiceConnection(parse_address(node.listen), node.cluster, timeout=0.5, name=node.name) as connection:
             connection.ask(("log-checkpoint",) if node.name == LOG else ("status",), timeout=0.5)
     except (UnreachableError, NoAnswerError):
         return False
@@ -108,23 +108,23 @@ def folder_of(options: Namespace) -> Path:
 
 async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals | None:
     members = {name: parse_address(address) for name, address in (*node.nodes.items(), (LOG, node.log))}
-    identity = Identity(
+    identity = ServiceConfig(
         name=node.name,
         system=node.founders,
-        cluster=Cluster(node.cluster, members, bytes.fromhex(node.secret)),
+        cluster=ClusterConfig(node.cluster, members, bytes.fromhex(node.secret)),
         operators={name: bytes.fromhex(key) for name, key in node.operators.items()},
         settings=node.settings,
         data=folder / DATA,
         incarnation=_next_incarnation(folder / INCARNATION),
         memory_limit=options.memory and options.memory * 1_000_000,
     )
-    host = ServiceHost(identity, Rules(), Journal(node.name, sys.stderr, JOURNAL), Dialect())
+    host = ServiceHost(identity, Rules(), StatusLog(node.name, sys.stderr, JOURNAL), Dialect())
 
     def ready() -> None:
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")
         sys.stdout.flush()
 
-    return await live(_program(node, host.disk), host, parse_address(node.listen), ready)
+    return await run_service(_program(node, host.disk), host, parse_address(node.listen), ready)
 
 
 def _program(node: Node, disk: ServiceDisk) -> Program:
@@ -172,5 +172,5 @@ def _next_incarnation(path: Path) -> int:
         count = 0
     except ValueError:
         count = 0  # the file is damaged, but the count is only informational
-    write_whole(path, [b"%d\n" % (count + 1)])
+    write_atomically(path, [b"%d\n" % (count + 1)])
     return count + 1

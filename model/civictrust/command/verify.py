@@ -9,12 +9,12 @@ from __future__ import annotations
 from argparse import Namespace
 from pathlib import Path
 
-from ....properties._support.atomic_write import write_whole
+from ....properties._support.atomic_write import write_atomically
 from ..document import DocumentVerdict
 from ..verification import MAX_BUNDLE, Trust, verify_bundle, verify_bundles
 from .arguments import BAD_INPUT, FAILED, GOOD
 from .cluster import Client
-from .errors import BadInputError, NobodyKnowsError
+from .errors import BadInputError, UnknownOutcomeError
 from .installation import CLUSTER, Cluster, read
 from .output import show
 
@@ -71,7 +71,7 @@ def _fetch(client: Client, request: str) -> bytes:
                 raise BadInputError(f"{request} has no receipt of the transparency log, and never will: {problem}")
             case (_, problem):
                 raise BadInputError(f"{request} cannot be verified: {problem}")
-    raise NobodyKnowsError(f"{request} cannot be verified yet: the transparency log has no receipt for it; see civictrust status")
+    raise UnknownOutcomeError(f"{request} cannot be verified yet: the transparency log has no receipt for it; see civictrust status")
 
 
 def _read(path: Path) -> bytes:
@@ -84,7 +84,7 @@ def _save(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
     path, digest = folder / f"{_file_name(request)}.bundle", verify_bundle(bundle, trust).digest
     if path.exists() and verify_bundle(_read(path), trust).digest not in ("", digest):
         path = path.with_name(f"{path.stem}-{digest[:16]}.bundle")
-    write_whole(path, [bundle])
+    write_atomically(path, [bundle])
     return path
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ....properties.history import Incident, Observe, Operation
 from ....sim.record import Record
 
-__all__ = ["Documents", "agreed_since", "contradictions", "documents_of", "last_answer", "leaders", "unfinished"]
+__all__ = ["Documents", "count_conflicting_requests", "documents_of", "find_convergence_time", "last_answer", "leaders", "unfinished"]
 
 
 class Documents(NamedTuple):
@@ -57,7 +57,7 @@ def leaders(record: Record) -> list[tuple[float, str]]:
     return [(one.time, one.host) for one in record.history if isinstance(one, Observe) and one.values.get("role") == "leader"]
 
 
-def contradictions(record: Record) -> int:
+def count_conflicting_requests(record: Record) -> int:
     """Count the requests that were accepted with more than one digest."""
     digests: dict[str, set[str]] = {}
     for one in record.history:
@@ -67,7 +67,7 @@ def contradictions(record: Record) -> int:
     return sum(len(found) > 1 for found in digests.values())
 
 
-def agreed_since(record: Record, nodes: tuple[str, ...], time: float) -> float | None:
+def find_convergence_time(record: Record, nodes: tuple[str, ...], time: float) -> float | None:
     """Return the first time from `time` on at which all `nodes` have the same state hash, or None."""
     states: dict[str, object] = {}
     for one in record.history:

@@ -12,10 +12,10 @@ from ....properties.verdict import Status
 from ....sim.faults import Partition
 from ....sim.record import Record
 from ....sim.schedule import Call
-from .looks import agreed_since, contradictions, unfinished
+from .looks import count_conflicting_requests, find_convergence_time, unfinished
 from .phases import DrillResult, PhasedDrill
 from .scenario import LOAD, REFERENCE
-from .signs import Answers, polled
+from .signs import Answers, replies_by_node
 
 __all__ = ["PARTITION", "PartitionDrill", "PartitionResult"]
 
@@ -46,7 +46,7 @@ def _polls(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
     found = []
     for one in record.history.operations:
         if one.function == "poll" and one.ok and one.invoked > cut.index and one.completed is not None and one.completed < until:
-            replies = polled(one)
+            replies = replies_by_node(one)
             found.append(({host: replies[host] for host in inside}, {host: replies[host] for host in replies if host not in inside}))
     return found
 
@@ -68,7 +68,7 @@ def continued(record: Record) -> str | None:
 
 def split_brain(record: Record) -> str | None:
     """Return a failure message if different documents were accepted for one request."""
-    number = contradictions(record)
+    number = count_conflicting_requests(record)
     return f"{number} requests have two contents" if number else None
 
 
@@ -139,7 +139,7 @@ class PartitionDrill(PhasedDrill):
         drill = self._drill and msgspec.structs.replace(self._drill, within=timeout)
         record, report, schedule = self._conducted(drill, "split()", timeout)
         cut, heal = _cut(record)
-        together = None if heal is None else agreed_since(record, report.hosts, heal.time)
+        together = None if heal is None else find_convergence_time(record, report.hosts, heal.time)
         states = {one.name: one.status for one in report.verdicts}
         return PartitionResult(
             passed=report.verdict == "passed",
@@ -149,7 +149,7 @@ class PartitionDrill(PhasedDrill):
             minority_halted=halted(record) is None,
             majority_continued=continued(record) is None,
             converged=states.get("Converges(state_hash)") is Status.VALID,
-            split_brain_count=contradictions(record),
+            split_brain_count=count_conflicting_requests(record),
             partition_ms=None if cut is None or heal is None else round(1000 * (heal.time - cut.time), 3),
             convergence_ms=None if heal is None or together is None else round(1000 * (together - heal.time), 3),
         )

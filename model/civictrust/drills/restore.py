@@ -19,7 +19,7 @@ from ....sim.record import Record
 from ....sim.scenario import HOSTS
 from ....sim.schedule import Call, Schedule
 from ...raft import Snapshot
-from ..checkpoint import Standing, check_documents, read_checkpoint
+from ..checkpoint import DocumentCounts, check_documents, read_checkpoint
 from ..keys import KeyRing
 from ..ledger import Ledger
 from .key_compromise import key_compromise
@@ -145,11 +145,11 @@ def _validate(before: Record, after: Record, checkpoint: bytes, schedule: Schedu
     )
 
 
-def _verify_restored(after: Record) -> tuple[Standing, Ledger | None]:
+def _verify_restored(after: Record) -> tuple[DocumentCounts, Ledger | None]:
     """Verify the restored cluster's documents from a new checkpoint of it.  Return the counts and its ledger."""
     given = last_answer(after, "checkpoint")
     if given is None or not isinstance(given.result, bytes):
-        return Standing(), None
+        return DocumentCounts(), None
     checkpoint, documents = read_checkpoint(BytesIO(given.result))
     ledger = Ledger.load(KeyRing(tuple(DrilledCivicTrust.keys)).public, Snapshot.decode(checkpoint.state).data)
     return check_documents(documents, ledger), ledger

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from ....explore.drills import Runner, simulated
-from ....explore.drills.drill import staged
+from ....explore.drills.drill import resolve_drill_scenario
 from ....real.run import run_for_real
 from ....sim.record import Record
 from ....sim.scenario import Scenario
@@ -17,7 +17,9 @@ __all__ = ["run_on", "runner"]
 
 def runner(real: Path | None) -> Runner:
     """Return a runner that simulates drills, or runs each on real processes in its own folder under `real`."""
-    return lambda drill, schedule: run_on(schedule, staged(drill, DrilledCivicTrust), None if real is None else real / drill.name)
+    return lambda drill, schedule: run_on(
+        schedule, resolve_drill_scenario(drill, DrilledCivicTrust), None if real is None else real / drill.name
+    )
 
 
 def run_on(schedule: Schedule, scenario: type[Scenario], folder: Path | None) -> Record:

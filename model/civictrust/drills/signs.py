@@ -9,10 +9,10 @@ import msgspec
 from ....explore.drills import Scene, Sighting
 from ....properties.history import Observe, Operation, Value
 
-__all__ = ["Accepted", "Anchoring", "Answers", "Revoked", "polled"]
+__all__ = ["Accepted", "Anchoring", "Answers", "Revoked", "replies_by_node"]
 
 
-def polled(operation: Operation) -> dict[str, Value]:
+def replies_by_node(operation: Operation) -> dict[str, Value]:
     """Return the result of a `poll` or `statuses` operation as a dictionary by node."""
     assert isinstance(operation.result, tuple)
     return dict(operation.result)
@@ -30,7 +30,7 @@ class Answers(msgspec.Struct, frozen=True):
     def find(self, scene: Scene) -> Sighting | None:
         """Return the first poll in which all of these nodes answered with `word`, or None."""
         for one in _successful_calls(scene, "poll"):
-            said = polled(one)
+            said = replies_by_node(one)
             if scene.struck and all(said.get(host) == self.word for host in scene.struck):
                 return Sighting(scene.ends[one.id], one.completed_at or 0.0, f"{' '.join(scene.struck)} answer {self.word}")
         return None
@@ -38,7 +38,7 @@ class Answers(msgspec.Struct, frozen=True):
     def instead(self, scene: Scene) -> str:
         """Describe these nodes' answers to the first poll."""
         for one in _successful_calls(scene, "poll"):
-            said = polled(one)
+            said = replies_by_node(one)
             return "; ".join(f"{host} answered {said.get(host)}" for host in scene.struck)
         return "no poll completed"
 
@@ -64,7 +64,7 @@ class Anchoring(msgspec.Struct, frozen=True):
 
 
 def _unanchored(operation: Operation) -> list[int]:
-    rows = (dict(said) for said in polled(operation).values() if isinstance(said, tuple))
+    rows = (dict(said) for said in replies_by_node(operation).values() if isinstance(said, tuple))
     return [number for row in rows if isinstance(number := row.get("anchoring"), int)]
 
 

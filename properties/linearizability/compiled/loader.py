@@ -20,13 +20,13 @@ from typing import TYPE_CHECKING, Any
 
 from ...history import Operation
 from ...specification import Specification
-from ..transitions import Steps, closed
+from ..transitions import TransitionTable, enumerate_states
 from ..window import Window
 
 if TYPE_CHECKING:
     from . import search as kernel
 
-__all__ = ["LONG", "Compiled", "compiled", "load"]
+__all__ = ["LONG", "Compiled", "load", "start_compiled_search"]
 
 LONG = 200_000
 """The number of steps after which a search loads the kernel.  They take a few tenths of a second."""
@@ -46,7 +46,7 @@ def load(name: str) -> Any:
         return None
 
 
-def compiled(
+def start_compiled_search(
     specification: Specification, operations: Sequence[Operation], window: Window, goal: int, remembered: int, limits: tuple[int, int]
 ) -> Compiled | None:
     """Create a compiled search that starts from the beginning.  Return None if the history does not qualify or numba is missing.
@@ -56,7 +56,7 @@ def compiled(
     code = load(".search") if window.returning else None
     if code is None or window.width > code.BITS:
         return None
-    steps = closed(Steps(specification, operations), len(window.returning))
+    steps = enumerate_states(TransitionTable(specification, operations), len(window.returning))
     if steps is None:
         return None
     return Compiled(code, window, steps, goal, remembered, limits)
@@ -66,7 +66,7 @@ class Compiled:
     """A compiled search, with the same `run` method as `Search`."""
 
     def __init__(
-        self, code: Any, window: Window, steps: Steps, goal: int, remembered: int, limits: tuple[int, int]
+        self, code: Any, window: Window, steps: TransitionTable, goal: int, remembered: int, limits: tuple[int, int]
     ) -> None:
         self._code = code
         self._tables = _build_tables(code, window, steps, goal, limits)
@@ -94,7 +94,7 @@ class Compiled:
         return int(registers[self._code.BEST_RANK]), self._memory.best[: registers[self._code.BEST_DEPTH]].tolist()
 
 
-def _build_tables(code: Any, window: Window, steps: Steps, goal: int, limits: tuple[int, int]) -> kernel.Tables:
+def _build_tables(code: Any, window: Window, steps: TransitionTable, goal: int, limits: tuple[int, int]) -> kernel.Tables:
     import numpy as np  # noqa: PLC0415  # only the compiled search needs numpy
 
     def words(values: Sequence[Any], width: int = 0) -> Any:
@@ -154,7 +154,7 @@ def _flatten(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list
     return flat, begins, ends
 
 
-def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.Memory:
+def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.SearchArrays:
     import numpy as np  # noqa: PLC0415
 
     states, witnesses = tables.following.shape[1], int(tables.limits[2])
@@ -163,7 +163,7 @@ def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.Memory:
     registers = np.zeros(code.RESUME + 1, np.int64)
     registers[code.BEST_RANK] = -1
     registers[code.ROOM] = remembered
-    made: kernel.Memory = code.Memory(
+    made: kernel.SearchArrays = code.SearchArrays(
         registers=registers,
         stack=np.zeros((depth, 5), np.int64),
         used=np.zeros((depth, size), np.int64),
@@ -178,7 +178,7 @@ def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.Memory:
     return made
 
 
-def _grow_memory(code: Any, memory: kernel.Memory) -> kernel.Memory:
+def _grow_memory(code: Any, memory: kernel.SearchArrays) -> kernel.SearchArrays:
     """Return the search memory with each full table doubled in size."""
     import numpy as np  # noqa: PLC0415
 

@@ -3,7 +3,8 @@
 Only `loader.py` imports this module.  The functions are at module level so that numba can cache them on disk.  Compiling takes several
 seconds once per machine, and loading takes less than one.
 
-A search consists of arrays, so it can be paused and resumed at any time: `Tables` holds the constant data and `Memory` the mutable data.  A
+A search consists of arrays, so it can be paused and resumed at any time: `Tables` holds the constant data and `SearchArrays` the mutable
+data.  A
 list of lists is stored as one array plus offsets.  Failed configurations go into an open-addressing hash table with three words per row:
 the rank and state, the mask of placed operations, and a link to the sets of pending operations.  The table is at most half full, and `run`
 returns `FULL` when it must grow.
@@ -20,19 +21,19 @@ import numpy as np
 from numba import njit
 from numpy.typing import NDArray
 
-__all__ = ["BITS", "DECIDED", "FULL", "PAUSED", "UNKNOWN", "Memory", "Tables", "grown", "run"]
+__all__ = ["BITS", "DECIDED", "FULL", "PAUSED", "UNKNOWN", "SearchArrays", "Tables", "grown", "run"]
 
 BITS = 62
 """The number of operations that one word of a bit set can hold."""
 
 UNKNOWN = -2
-"""Marks an entry of `Memory.hopes` that is not computed yet."""
+"""Marks an entry of `SearchArrays.hopes` that is not computed yet."""
 
 PAUSED, DECIDED, FULL = 0, 1, 2
-"""The results of `run`: the budget is spent, the search has ended, or a table in `Memory` must grow."""
+"""The results of `run`: the budget is spent, the search has ended, or a table in `SearchArrays` must grow."""
 
 RANK, MASK, STATE, AT, DEPTH, STEPS, BEST_RANK, BEST_DEPTH, SHARED, ROOM, FAILURES, SETS, RESUME = range(13)
-"""Indices into `Memory.registers`.
+"""Indices into `SearchArrays.registers`.
 
 `SHARED` is the length of the common prefix of the best path and the current path.  `ROOM` is the number of failures that may still be
 cached.  `FAILURES` and `SETS` count the used rows of `table` and `sets`.  `RESUME` is set while a failure waits for a larger table.
@@ -72,7 +73,7 @@ class Tables(NamedTuple):
     limits: Words
 
 
-class Memory(NamedTuple):
+class SearchArrays(NamedTuple):
     """The mutable arrays of a search.
 
     Attributes:
@@ -327,7 +328,7 @@ def note_best(registers: Words, stack: Words, best: Words, rank: int, depth: int
 
 
 @njit(cache=True)
-def run(tables: Tables, memory: Memory, budget: int) -> int:
+def run(tables: Tables, memory: SearchArrays, budget: int) -> int:
     """Continue for about `budget` steps, like `Search.run`.  Return `PAUSED`, `DECIDED` or `FULL`."""
     registers, stack, used, now = memory.registers, memory.stack, memory.used, memory.used_now
     demanding, fitting, hopes, table, sets = memory.demanding, memory.fitting, memory.hopes, memory.table, memory.sets

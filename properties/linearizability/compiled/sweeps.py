@@ -18,22 +18,22 @@ from ..specialized.interval_trees import GONE
 from ..specialized.result import NEVER
 from ..specialized.value_intervals import Lifetimes
 
-__all__ = ["all_found_empty", "disappointed", "held_values"]
+__all__ = ["all_found_empty", "find_invalid_poll", "held_values"]
 
 Words = NDArray[np.int64]
 
-_first_disappointed: Any = njit(cache=True)(priorities.first_disappointed)
+_first_disappointed: Any = njit(cache=True)(priorities.sweep_for_invalid_poll)
 
 
-def disappointed(lives: Lifetimes, ranks: Sequence[int]) -> int:
+def find_invalid_poll(lives: Lifetimes, ranks: Sequence[int]) -> int:
     """Run the function of the same name in `priority_queue.py` in compiled code, unless the ranks are too large for 64 bits."""
     try:
         numbers = np.asarray(ranks, np.int64)
     except OverflowError:
-        return priorities.disappointed(lives, ranks)
+        return priorities.find_invalid_poll(lives, ranks)
     nothing = int(numbers.max(initial=0)) + 1
     if nothing > NEVER:
-        return priorities.disappointed(lives, ranks)
+        return priorities.find_invalid_poll(lives, ranks)
     begins, ends = np.asarray(lives.put_returned), _ends(lives)
     (inside,) = np.nonzero(begins < ends)
     events = np.zeros(lives.last + 2, np.int64)

@@ -23,11 +23,11 @@ from ...models.registers import CasRegister, Register
 from ...registry import BUILT_IN
 from ...specification import Specification, overridden
 from ..compiled.loader import load
-from ..search import Deepest
+from ..search import PartialLinearization
 from . import cas_register as cas_checker
 from .register import conflict as zones_conflict
 from .result import NONE, Conflict
-from .unwritten_values import unheard
+from .unwritten_values import find_unwritten_value
 
 __all__ = ["Conflict", "conflict", "method"]
 
@@ -79,7 +79,7 @@ def conflict(specification: Specification, operations: Sequence[Operation], *, f
         return None
     compiled = load(".sweeps") if fast and chosen.sweeps and len(operations) >= MANY else None
     found = chosen.decide(specification, operations, *([compiled] if compiled is not None else []))
-    return unheard(specification, operations) if found is None else found
+    return find_unwritten_value(specification, operations) if found is None else found
 
 
 def _check_each_key(specification: Independent, operations: Sequence[Operation], *, fast: bool) -> Conflict | None:
@@ -107,7 +107,7 @@ def _restore_keys(found: Conflict, operations: Sequence[Operation]) -> Conflict:
     deepest = found.deepest
     if deepest is not None:
         placed, candidates = [*map(with_key, deepest.placed)], [*map(with_key, deepest.candidates)]
-        deepest = Deepest(placed, deepest.state, candidates[0], candidates)
+        deepest = PartialLinearization(placed, deepest.state, candidates[0], candidates)
     other = None if found.specification is None else Independent(found.specification)
     return found._replace(operations=tuple(map(with_key, found.operations)), specification=other, deepest=deepest)
 

@@ -48,7 +48,7 @@ from ...history import Operation, Outcome, Value, render
 from ...models.registers import CasRegister
 from .register import INVOKED_LATER, NEVER_WRITTEN, Zone, Zones, overlap
 from .result import NEVER, NONE, Conflict, returned
-from .unwritten_values import unwritten
+from .unwritten_values import unwritten_value_conflict
 
 __all__ = ["conflict"]
 
@@ -184,7 +184,7 @@ class _Chains:
         for value in (*self.first, *after):
             if value not in writers and value != initial:
                 found = [self._reads(value)[0]] if value in self.first else [after[value], *self._proof_of_effect(_pair(after[value])[1])]
-                return unwritten(self.specification, self.operations, value, *found)
+                return unwritten_value_conflict(self.specification, self.operations, value, *found)
         return None
 
     def walk(self) -> Conflict | None:

@@ -31,10 +31,10 @@ from itertools import accumulate
 from ...history import Operation, render
 from ...models.queues import FifoQueue
 from . import queue_matching as pairs
-from .repeated_values import refuted
+from .repeated_values import refute_by_projection
 from .result import NEVER, NONE, Conflict
 from .value_intervals import Lifetimes, empty_conflict, lifetimes
-from .value_projection import understood
+from .value_projection import are_container_operations
 
 __all__ = ["conflict"]
 
@@ -44,8 +44,8 @@ OVERTAKEN = "{} was in the queue before {} was put in, and {} was out before any
 def conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict | None:
     """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide."""
     found = _check_patterns(specification, operations)
-    if found is None and understood(specification, operations):
-        return refuted(specification, operations, _check_patterns) or pairs.conflict(specification, operations)
+    if found is None and are_container_operations(specification, operations):
+        return refute_by_projection(specification, operations, _check_patterns) or pairs.conflict(specification, operations)
     return found
 
 

@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...history import Operation, Value, render
-from ...models.sets import GrowSet, elements_of, twice
+from ...models.sets import GrowSet, elements_of, first_repeated_element
 from ...specification import SpecificationError
 from .register import INVOKED_LATER
 from .result import NEVER_ADDED, NONE, Conflict, returned
@@ -72,7 +72,7 @@ class _ReadChain:
             elements = elements_of(read.result)
             seen = frozenset(elements)
             if len(seen) != len(elements):
-                return Conflict((read,), f"no set has {render(twice(elements))} in it twice")
+                return Conflict((read,), f"no set has {render(first_repeated_element(elements))} in it twice")
             if not before <= seen:
                 assert smaller is not None
                 return self._incomparable(smaller, read)

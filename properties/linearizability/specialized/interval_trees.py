@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-__all__ = ["Coverage", "Spans"]
+__all__ = ["CoverageTree", "Spans"]
 
 GONE = 1 << 40
 """The cover count given to a moment once it has been reported, so that it is never reported again."""
 
 
-class Coverage:
+class CoverageTree:
     """A segment tree that counts the intervals covering each moment, and reports each uncovered moment once.
 
     `_least[node]` is the minimum count below a node, excluding the amounts added at its ancestors.

@@ -42,7 +42,7 @@ from itertools import chain, islice
 
 from ...history import Operation, Value
 from ...models.kv import KeyValue
-from .kv_projection import SHORT, Glimpses, apart
+from .kv_projection import SHORT, KeyConflictBuilder, split_into_writes
 from .register import Zones, overlap
 from .result import NEVER, NONE, Conflict
 
@@ -119,7 +119,7 @@ def _check_key(specification: KeyValue, operations: Sequence[Operation], key: Va
         return NONE
     # checked to be a pair
     members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]  # type: ignore[index]
-    builder = Glimpses(specification, members, writers, texts)
+    builder = KeyConflictBuilder(specification, members, writers, texts)
     found = builder.wrong(*wrong) if clash is None else builder.clash(*clash)
     # Show a short history in full, because readers wonder about omitted operations.
     return found._replace(operations=tuple(members), specification=None) if len(members) <= SHORT else found
@@ -271,5 +271,5 @@ class _KeyChains:
 
     def _offending_values(self, longest: str, text: str, other: Value = None) -> tuple[Value, ...]:
         """Return the offending values: `longest`, preceded by an earlier chain that contains `text`, or else by `other` if given."""
-        other = next((value for value in self.chains if text in apart(value, self.texts, self.widest)[0]), other)
+        other = next((value for value in self.chains if text in split_into_writes(value, self.texts, self.widest)[0]), other)
         return (longest,) if other is None else (other, longest)

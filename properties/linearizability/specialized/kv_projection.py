@@ -23,13 +23,13 @@ from ...specification import Call, Impossible, Refusal, Specification, State
 from .register import INVOKED_LATER, NEVER_WRITTEN, Zone
 from .result import Conflict, returned
 
-__all__ = ["Glimpse", "Glimpses", "apart"]
+__all__ = ["KeyConflictBuilder", "ProjectedKey", "split_into_writes"]
 
 SHORT = 16
 """The most operations that are shown in full, either a key's whole history or the writes of a value's valid prefix."""
 
 
-def apart(value: str, texts: Sequence[str], widest: int) -> tuple[list[str], str]:
+def split_into_writes(value: str, texts: Sequence[str], widest: int) -> tuple[list[str], str]:
     """Split a value into written strings.  Return them, and the remainder that no write explains.
 
     `texts` must be sorted, with none a prefix of another.  `widest` is the length of the longest.
@@ -56,7 +56,7 @@ class _Chain(NamedTuple):
     gets: Sequence[Operation]
 
 
-class Glimpses:
+class KeyConflictBuilder:
     """A builder of small conflicts for one key that has a violation.
 
     `writers` maps each string to its put or append.  `texts` lists the strings in sorted order, and is empty if the key has no appends.
@@ -106,7 +106,7 @@ class Glimpses:
 
     def _split(self, value: Value) -> tuple[Sequence[Value], Value]:
         if self.texts:
-            return apart(value, self.texts, self.widest) if isinstance(value, str) else ((), value)
+            return split_into_writes(value, self.texts, self.widest) if isinstance(value, str) else ((), value)
         return ((value,), "") if value in self.writers or value == self.specification.missing else ((), value)
 
     def _head(self, value: Value) -> Value:
@@ -161,11 +161,11 @@ class Glimpses:
         gets = [get for get in unique.values() if get.function == "get"]
         shown = {get.result: tuple(text for text in self._split(self._observed_value(get))[0] if text in within) for get in gets}
         ignored = frozenset(writer.function for text, writer in self.writers.items() if text not in within)
-        return Conflict(tuple(unique.values()), why, Glimpse(self.specification, tuple(within), shown, ignored))
+        return Conflict(tuple(unique.values()), why, ProjectedKey(self.specification, tuple(within), shown, ignored))
 
     def _impossible_conflict(self, operations: Sequence[Operation], why: str) -> Conflict:
         """Build a conflict whose last operation is a get of an impossible value."""
-        return Conflict(tuple(operations), why, Glimpse(self.specification, (), {}) if self.texts else None)
+        return Conflict(tuple(operations), why, ProjectedKey(self.specification, (), {}) if self.texts else None)
 
     def _check_value(self, get: Operation) -> Conflict | None:
         """Return a conflict if a get's value is impossible by itself, such as with a repeated or unwritten string."""
@@ -264,7 +264,7 @@ class Glimpses:
 
 
 @dataclass(frozen=True)
-class Glimpse(Specification):
+class ProjectedKey(Specification):
     """A model of one key that is projected onto the strings in `texts`.
 
     `shown` maps each get's result to its projection.  A result that is not in `shown` is impossible in every state.  `ignored` holds the

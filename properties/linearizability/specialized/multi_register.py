@@ -13,7 +13,7 @@ from ...models.registers import UNKNOWN, MultiRegister
 from .register import NEVER_WRITTEN
 from .result import Conflict, returned
 
-__all__ = ["conflict", "unwritten"]
+__all__ = ["conflict", "find_unwritten_reads"]
 
 
 def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> Conflict | None:
@@ -26,7 +26,7 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
                     overwritten[key] = one
     begins = dict(specification.initial_values)
     found: dict[Value, tuple[Value, Operation]] = {}
-    for one, key, value in unwritten(specification, operations):
+    for one, key, value in find_unwritten_reads(specification, operations):
         known = begins.get(key, specification.initial_value)
         why = f"{NEVER_WRITTEN} {render(value)} to {render(key)}"
         if known is not UNKNOWN:
@@ -43,7 +43,7 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
     return None
 
 
-def unwritten(specification: MultiRegister, operations: Sequence[Operation]) -> Iterator[tuple[Operation, Value, Value]]:
+def find_unwritten_reads(specification: MultiRegister, operations: Sequence[Operation]) -> Iterator[tuple[Operation, Value, Value]]:
     """Yield (operation, key, value) for each read of a value that was never written to its key."""
     written = {pair for one in operations if one.outcome is not FAIL for pair in _accesses(specification, one, WRITES)}
     for one in operations:

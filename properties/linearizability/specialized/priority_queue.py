@@ -26,11 +26,11 @@ from typing import Any
 
 from ...history import Operation, render
 from ...models.queues import PriorityQueue
-from .repeated_values import refuted
+from .repeated_values import refute_by_projection
 from .result import NONE, Conflict
-from .value_intervals import Lifetimes, covering, empty_conflict, lifetimes
+from .value_intervals import Lifetimes, empty_conflict, find_minimal_cover, lifetimes
 
-__all__ = ["conflict", "disappointed", "first_disappointed"]
+__all__ = ["conflict", "find_invalid_poll", "sweep_for_invalid_poll"]
 
 
 def conflict(specification: PriorityQueue, operations: Sequence[Operation], sweeps: Any = None) -> Conflict | None:
@@ -40,13 +40,13 @@ def conflict(specification: PriorityQueue, operations: Sequence[Operation], swee
     """
     intervals = lifetimes(specification, operations)
     if not isinstance(intervals, Lifetimes):
-        return refuted(specification, operations, conflict) if intervals is None else intervals
+        return refute_by_projection(specification, operations, conflict) if intervals is None else intervals
     try:
         puts = intervals.puts
         ranks = _ranks([puts[place].argument for place in intervals.order], greatest_first=specification.greatest_first)
     except TypeError:
         return None  # the values are not comparable, which the specification reports
-    find = disappointed if sweeps is None else sweeps.disappointed
+    find = find_invalid_poll if sweeps is None else sweeps.find_invalid_poll
     found = _check(intervals, ranks, find)
     if not intervals.pending or not intervals.staying:
         return found or NONE
@@ -78,7 +78,7 @@ def _check(intervals: Lifetimes, ranks: Sequence[int], find: Callable[[Lifetimes
     return _explain(intervals, begins, ends, [other for other in range(len(begins)) if ranks[other] < ranks[place]], place)
 
 
-def disappointed(intervals: Lifetimes, ranks: Sequence[int]) -> int:
+def find_invalid_poll(intervals: Lifetimes, ranks: Sequence[int]) -> int:
     """Return the index of the first poll to return that has no valid linearization point, or -1.
 
     Polls that found the queue empty are numbered after all others.
@@ -90,10 +90,10 @@ def disappointed(intervals: Lifetimes, ranks: Sequence[int]) -> int:
     for number, returned in enumerate(chain(intervals.take_returned, intervals.empty_returned), len(intervals.put_called) + 1):
         events[returned] = number
     polls = [*map(max, intervals.put_called, intervals.take_called), *intervals.empty_called]
-    return first_disappointed(events, ranks, len(intervals.put_called), polls, len(intervals.takes), max(ranks, default=0) + 1)
+    return sweep_for_invalid_poll(events, ranks, len(intervals.put_called), polls, len(intervals.takes), max(ranks, default=0) + 1)
 
 
-def first_disappointed(events: Sequence[int], ranks: Sequence[int], values: int, polls: Sequence[int], taken: int, nothing: int) -> int:
+def sweep_for_invalid_poll(events: Sequence[int], ranks: Sequence[int], values: int, polls: Sequence[int], taken: int, nothing: int) -> int:
     """Sweep the events, and return the index of the first poll that has no valid linearization point, or -1.
 
     The arguments are plain integers so that `compiled/sweeps.py` can compile this function.
@@ -151,7 +151,7 @@ def first_disappointed(events: Sequence[int], ranks: Sequence[int], values: int,
 def _explain(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[int], higher: Sequence[int], place: int) -> Conflict:
     """Build the conflict from the polled value and enough higher values to cover its whole poll."""
     low, high = max(intervals.take_called[place], intervals.put_called[place]), intervals.take_returned[place]
-    inside = [higher[at] for at in covering([begins[at] for at in higher], [ends[at] for at in higher], low, high)]
+    inside = [higher[at] for at in find_minimal_cover([begins[at] for at in higher], [ends[at] for at in higher], low, high)]
     members = [intervals.put(at) for at in inside] + [intervals.takes[at] for at in inside if at < len(intervals.takes)]
     put, take = intervals.put(place), intervals.takes[place]
     why = f"there was a value of higher priority than {render(take.result)} in it all the time"

@@ -40,12 +40,12 @@ from typing import NamedTuple, TypeAlias
 from ...history import Operation, Value
 from ...models.queues import Container, FifoQueue
 from ...models.unordered_queue import UnorderedQueue
-from ..first_invalid_prefix import until
-from ..search import Deepest
+from ..first_invalid_prefix import history_prefix
+from ..search import PartialLinearization
 from .result import NEVER, NONE, Conflict, returned
 from .value_projection import Values
 
-__all__ = ["Pairs", "conflict"]
+__all__ = ["QueueMatcher", "conflict"]
 
 PER_OPERATION, AT_LEAST = 16, 50_000
 """The search gives up after `AT_LEAST` configurations plus `PER_OPERATION` for each operation."""
@@ -62,27 +62,27 @@ def conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Confl
 
     All operations must be well-formed enqueues or dequeues, and each value must be valid by itself.
     """
-    pairs = Pairs(specification, operations)
+    pairs = QueueMatcher(specification, operations)
     if pairs.search(FIRST * len(operations) + 1):
         return NONE
     ends = sorted(one.completed for one in operations if one.completed is not None)
     stuck = bisect_left(ends, pairs.farthest)
     for count in (*SOON, len(ends)):
-        known = until(operations, ends[min(stuck + count, len(ends)) - 1], inclusive=True)
+        known = history_prefix(operations, ends[min(stuck + count, len(ends)) - 1], inclusive=True)
         if wrong := _check_value_pairs(specification, Values(specification, known), pairs):
             return _shortest_conflict(specification, wrong)
-    found = Pairs(specification, operations).search()
+    found = QueueMatcher(specification, operations).search()
     return None if found is None else NONE if found else _shortest_conflict(specification, operations)
 
 
-def _check_value_pairs(specification: FifoQueue, values: Values, pairs: Pairs) -> list[Operation]:
+def _check_value_pairs(specification: FifoQueue, values: Values, pairs: QueueMatcher) -> list[Operation]:
     """Return the operations of two values that conflict, one of which `pairs` was stuck on.  Return [] if none are found."""
     left = AT_LEAST
     for value in dict.fromkeys(map(values.of, pairs.waiting())):
         for other in [*values.members]:
             if value is not None and other != value and left > 0:
                 both = values.only(value, other)
-                if Pairs(specification, both).search() is False:
+                if QueueMatcher(specification, both).search() is False:
                     return both
                 left -= len(both)
     return []
@@ -91,23 +91,25 @@ def _check_value_pairs(specification: FifoQueue, values: Values, pairs: Pairs) -
 def _shortest_conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Conflict:
     """Build a conflict from the shortest invalid prefix of these invalid operations."""
     ends = sorted(one.completed for one in operations if one.completed is not None)
-    pairs = Pairs(specification, operations)
+    pairs = QueueMatcher(specification, operations)
     pairs.search(FIRST * len(operations))
     # The prefix before the stuck return is valid, and the violation is usually near, so gallop forward and then bisect.
     low, high, step = bisect_left(ends, pairs.farthest), len(ends) - 1, 1
     while low < high:
         middle = min(low + step, high) - 1 if step else (low + high) // 2
-        if Pairs(specification, until(operations, ends[middle], inclusive=True)).search() is not False:
+        if QueueMatcher(specification, history_prefix(operations, ends[middle], inclusive=True)).search() is not False:
             low, step = middle + 1, 2 * step
         else:
             high, step = middle, 0
-    known = until(operations, ends[low], inclusive=True)
+    known = history_prefix(operations, ends[low], inclusive=True)
     return Conflict(tuple(known), deepest=_deepest(specification, operations, known, ends[low]))
 
 
-def _deepest(specification: FifoQueue, operations: Sequence[Operation], known: Sequence[Operation], end: int) -> Deepest | None:
+def _deepest(
+    specification: FifoQueue, operations: Sequence[Operation], known: Sequence[Operation], end: int
+) -> PartialLinearization | None:
     """Return a linearization of the prefix before the event `end`, with the operation that returns at `end` as the stuck one."""
-    pairs = Pairs(specification, until(operations, end, inclusive=False))
+    pairs = QueueMatcher(specification, history_prefix(operations, end, inclusive=False))
     if not pairs.search():
         return None
     named = {one.id: one for one in known}
@@ -125,7 +127,7 @@ def _deepest(specification: FifoQueue, operations: Sequence[Operation], known: S
     done = {one.id for one in placed}
     others = [one for one in known if one.id not in done and one is not stuck]
     first = min(map(returned, others), default=NEVER)
-    return Deepest(placed, tuple(inside), stuck, [stuck, *(one for one in others if one.invoked < first)])
+    return PartialLinearization(placed, tuple(inside), stuck, [stuck, *(one for one in others if one.invoked < first)])
 
 
 class Left(NamedTuple):
@@ -183,7 +185,7 @@ Step: TypeAlias = tuple[Operation, ...]
 """An enqueue with its dequeue, or a single empty dequeue."""
 
 
-class Pairs:
+class QueueMatcher:
     """The search for a matching of enqueues to dequeues.  `farthest` is the latest return at which it has been stuck."""
 
     def __init__(self, specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> None:

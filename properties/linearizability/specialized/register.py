@@ -31,7 +31,7 @@ from ...models.registers import CasRegister, Register
 from ...specification import Specification
 from .result import NEVER, NONE, Conflict, returned
 
-__all__ = ["INVOKED_LATER", "NEVER_WRITTEN", "Conflict", "Zone", "Zones", "conflict", "in_its_time", "overlap"]
+__all__ = ["INVOKED_LATER", "NEVER_WRITTEN", "Conflict", "Zone", "Zones", "add_context_writes", "conflict", "overlap"]
 
 NEVER_WRITTEN = "nobody wrote"
 """The start of the reason for a read of a value that was never written."""
@@ -129,7 +129,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
     left, right, why = clash
     writes, reads = _writes(operations), _reads(operations, left[2], right[2])
     spans = [_span(writes.get(value), members) for value, members in reads.items()]
-    return in_its_time(Conflict((*spans[0], *spans[1]), why), writes)
+    return add_context_writes(Conflict((*spans[0], *spans[1]), why), writes)
 
 
 def _too_early(operations: Sequence[Operation], values: Sequence[Value], first: Sequence[int], written: Sequence[int]) -> Conflict:
@@ -138,10 +138,10 @@ def _too_early(operations: Sequence[Operation], values: Sequence[Value], first: 
     if NEVER in written:
         value = values[written.index(NEVER)]
         seen = _reads(operations, value)[value][0]
-        return in_its_time(Conflict((seen,), f"{NEVER_WRITTEN} {render(value)}"), writes)
+        return add_context_writes(Conflict((seen,), f"{NEVER_WRITTEN} {render(value)}"), writes)
     value = next(value for value, end, called in zip(values, first, written, strict=True) if end < called)
     early = min(_reads(operations, value)[value], key=returned)
-    return in_its_time(Conflict((writes[value], early), f"{render(value)} was read before its write {INVOKED_LATER}"), writes)
+    return add_context_writes(Conflict((writes[value], early), f"{render(value)} was read before its write {INVOKED_LATER}"), writes)
 
 
 def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:
@@ -166,7 +166,7 @@ def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:
     return None
 
 
-def in_its_time(found: Conflict, writes: Mapping[Value, Operation]) -> Conflict:
+def add_context_writes(found: Conflict, writes: Mapping[Value, Operation]) -> Conflict:
     """Add to a conflict the last write that returned before each of its reads began."""
     done = {write.completed: write for write in writes.values() if write.outcome is Outcome.OK}
     reads = [operation for operation in found.operations if operation.function == "read"]

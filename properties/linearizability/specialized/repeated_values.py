@@ -12,23 +12,23 @@ from collections.abc import Callable, Sequence
 from ...history import Operation, render
 from ...models.queues import Container
 from ...models.unordered_queue import UnorderedQueue
-from .queue_matching import Pairs
+from .queue_matching import QueueMatcher
 from .result import NEVER_PUT, Conflict
-from .value_projection import Values, understood
+from .value_projection import Values, are_container_operations
 
-__all__ = ["refuted"]
+__all__ = ["refute_by_projection"]
 
 
-def refuted(
+def refute_by_projection(
     specification: Container | UnorderedQueue, operations: Sequence[Operation], decide: Callable[..., Conflict | None]
 ) -> Conflict | None:
     """Return a conflict, or None if none is found.  `decide` is the checker for unique values."""
-    if not understood(specification, operations):
+    if not are_container_operations(specification, operations):
         return None
     values = Values(specification, operations)
     for value in values.members:
         alone = values.only(value)
-        if Pairs(specification, alone).search() is False:
+        if QueueMatcher(specification, alone).search() is False:
             there = any(one.function in specification.puts for one in alone)
             why = f"{render(value)} was taken more often than it was there" if there else NEVER_PUT.format(render(value))
             return Conflict(tuple(alone), why)

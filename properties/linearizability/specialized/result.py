@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from ...history import Operation
 from ...specification import Specification
-from ..search import Deepest
+from ..search import PartialLinearization
 
 __all__ = ["NEVER", "NEVER_ADDED", "NEVER_PUT", "NONE", "Conflict", "returned"]
 
@@ -35,7 +35,7 @@ class Conflict(NamedTuple):
     operations: tuple[Operation, ...]
     why: str = ""
     specification: Specification | None = None
-    deepest: Deepest | None = None
+    deepest: PartialLinearization | None = None
 
 
 NONE = Conflict(())

@@ -30,8 +30,8 @@ from typing import Any
 
 from ...history import Operation, render
 from ...models.queues import Stack
-from .interval_trees import Coverage, Spans
-from .repeated_values import refuted
+from .interval_trees import CoverageTree, Spans
+from .repeated_values import refute_by_projection
 from .result import NONE, Conflict
 from .value_intervals import Lifetimes, empty_conflict, lifetimes
 
@@ -44,7 +44,7 @@ def conflict(specification: Stack, operations: Sequence[Operation], sweeps: Any 
     """
     intervals = lifetimes(specification, operations)
     if not isinstance(intervals, Lifetimes):
-        return refuted(specification, operations, conflict) if intervals is None else intervals
+        return refute_by_projection(specification, operations, conflict) if intervals is None else intervals
     found = _check(intervals, sweeps)
     if not intervals.pending or not intervals.staying:
         return found or NONE
@@ -103,7 +103,7 @@ def _find_stuck_values(intervals: Lifetimes, places: Sequence[int]) -> list[int]
         inside += change
         counts[moment] = inside
     counts.pop()
-    coverage = Coverage(counts)
+    coverage = CoverageTree(counts)
     spans = Spans(push_lows + pop_lows, push_highs + pop_highs, end + 1)
     half = bytearray(count)
     left = count

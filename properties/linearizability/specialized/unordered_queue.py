@@ -19,10 +19,10 @@ from collections.abc import Sequence
 
 from ...history import Operation
 from ...models.unordered_queue import UnorderedQueue
-from .repeated_values import refuted
+from .repeated_values import refute_by_projection
 from .result import NONE, Conflict, returned
 from .value_intervals import Lifetimes, empty_conflict, lifetimes
-from .value_projection import understood
+from .value_projection import are_container_operations
 
 __all__ = ["conflict"]
 
@@ -30,10 +30,10 @@ __all__ = ["conflict"]
 def conflict(specification: UnorderedQueue, operations: Sequence[Operation]) -> Conflict | None:
     """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide."""
     intervals = lifetimes(specification, operations)
-    if intervals is None and understood(specification, operations):
+    if intervals is None and are_container_operations(specification, operations):
         # Values repeat.  Only empty dequeues relate different values, so without those each value can be checked alone.
         found_empty = any(one.function in specification.takes and one.result is None and one.completed is not None for one in operations)
-        return refuted(specification, operations, conflict) or (None if found_empty else NONE)
+        return refute_by_projection(specification, operations, conflict) or (None if found_empty else NONE)
     if not isinstance(intervals, Lifetimes):
         return intervals
     if not intervals.empties:

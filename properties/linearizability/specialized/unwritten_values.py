@@ -16,10 +16,10 @@ from ...specification import Specification
 from .register import NEVER_WRITTEN
 from .result import Conflict, returned
 
-__all__ = ["unheard", "unwritten"]
+__all__ = ["find_unwritten_value", "unwritten_value_conflict"]
 
 
-def unheard(specification: Specification, operations: Sequence[Operation]) -> Conflict | None:
+def find_unwritten_value(specification: Specification, operations: Sequence[Operation]) -> Conflict | None:
     """Return a conflict for the first read or successful cas that observed an unwritten value, or None."""
     if not isinstance(specification, Register | CasRegister):
         return None
@@ -27,11 +27,13 @@ def unheard(specification: Specification, operations: Sequence[Operation]) -> Co
     for one in operations:
         value = one.argument[0] if _is_successful_cas(one) else one.result  # type: ignore[index]  # checked to be a pair
         if ((one.function == "read" and one.outcome is OK) or _is_successful_cas(one)) and value not in possible:
-            return unwritten(specification, operations, value, one)
+            return unwritten_value_conflict(specification, operations, value, one)
     return None
 
 
-def unwritten(specification: Register | CasRegister, operations: Sequence[Operation], value: Value, *members: Operation) -> Conflict:
+def unwritten_value_conflict(
+    specification: Register | CasRegister, operations: Sequence[Operation], value: Value, *members: Operation
+) -> Conflict:
     """Build the conflict for `members[0]`, which observed an unwritten value.  The last earlier write gives context."""
     changes = [one for one in operations if (one.function == "write" or _is_successful_cas(one)) and one not in members]
     before = [one for one in changes if returned(one) < members[0].invoked]

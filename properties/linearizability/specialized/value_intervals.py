@@ -26,7 +26,7 @@ from ...models.queues import Container
 from ...models.unordered_queue import UnorderedQueue
 from .result import NEVER, NEVER_PUT, Conflict
 
-__all__ = ["Lifetimes", "covering", "empty_conflict", "lifetimes", "uncovered"]
+__all__ = ["Lifetimes", "empty_conflict", "find_gaps", "find_minimal_cover", "lifetimes"]
 
 Times: TypeAlias = "array[int]"
 
@@ -186,7 +186,7 @@ def _renumber(times: list[Times], size: int) -> int:
     return len(events)
 
 
-def uncovered(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], list[int]]:
+def find_gaps(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], list[int]]:
     """Return the gaps that no interval (begin, end) covers, as a sorted list of starts and a list of ends.
 
     Empty intervals are ignored.  A gap starts wherever as many intervals have ended as have begun.
@@ -198,7 +198,7 @@ def uncovered(begins: Sequence[int], ends: Sequence[int]) -> tuple[list[int], li
     return [*compress(closed, free)], [*compress(opened, free)]
 
 
-def covering(begins: Sequence[int], ends: Sequence[int], low: int, high: int) -> list[int]:
+def find_minimal_cover(begins: Sequence[int], ends: Sequence[int], low: int, high: int) -> list[int]:
     """Return the indices of a smallest set of intervals (begin, end) that covers the time from `low` to `high`.
 
     Raises:
@@ -231,7 +231,7 @@ def empty_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[i
     """
     if not intervals.empties:
         return None
-    since, until = uncovered(begins, ends)
+    since, until = find_gaps(begins, ends)
     # The last gap that starts before the removal returns must not end before the removal is called.
     latest = map(bisect_left, repeat(since), intervals.empty_returned)
     wrong = [*map(le, map([-1, *until].__getitem__, latest), intervals.empty_called)]
@@ -239,7 +239,7 @@ def empty_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[i
         return None
     at = wrong.index(True)
     called, end = intervals.empty_called[at], intervals.empty_returned[at]
-    inside = covering(begins, ends, called, end)
+    inside = find_minimal_cover(begins, ends, called, end)
     members = [intervals.put(place) for place in inside]
     members += [intervals.takes[place] for place in inside if place < len(intervals.takes)]
     return Conflict((*members, intervals.empties[at]), "there was a value in it all the time")

@@ -14,10 +14,10 @@ from ...history import Operation, Value
 from ...models.queues import Container
 from ...models.unordered_queue import UnorderedQueue
 
-__all__ = ["Values", "understood"]
+__all__ = ["Values", "are_container_operations"]
 
 
-def understood(specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> bool:
+def are_container_operations(specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> bool:
     """Return True if every operation is a removal, or an insert of a value other than None."""
     puts, takes = specification.puts, specification.takes
     return all(one.argument is not None if one.function in puts else one.function in takes for one in operations)

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from ...history import Operation, Value
 
-__all__ = ["UNKNOWN", "Missing", "without_maker"]
+__all__ = ["UNKNOWN", "Missing", "find_unmatched_versions"]
 
 UNKNOWN = object()
 """A placeholder for a version's value that no operation observed."""
@@ -30,7 +30,7 @@ class Missing(NamedTuple):
     before: object
 
 
-def without_maker(versions: Sequence[Missing], changes: Sequence[Operation], *, generous: bool) -> list[Missing]:
+def find_unmatched_versions(versions: Sequence[Missing], changes: Sequence[Operation], *, generous: bool) -> list[Missing]:
     """Return a sorted group of versions that outnumber the pending changes that fit them, or [] if every version is matched.
 
     `generous` decides whether a cas fits a version whose previous value is unknown.

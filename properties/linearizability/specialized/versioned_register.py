@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from ...history import Operation, Value, render
 from ...models.versioned_register import NOTHING, VersionedRegister
 from .result import NEVER, NONE, Conflict, returned
-from .version_matching import UNKNOWN, Missing, without_maker
+from .version_matching import UNKNOWN, Missing, find_unmatched_versions
 
 __all__ = ["conflict"]
 
@@ -108,9 +108,9 @@ class _Versions:
         if last - len(self.made) > len(self.pending):
             return Conflict((self.returned[last],), f"there were too few changes to reach version {last}")
         missing = self._missing(last)
-        if not missing or not without_maker(missing, self.pending, generous=False):
+        if not missing or not find_unmatched_versions(missing, self.pending, generous=False):
             return NONE
-        short = without_maker(missing, self.pending, generous=True)
+        short = find_unmatched_versions(missing, self.pending, generous=True)
         if not short:
             return None
         *_others, one = short

@@ -8,9 +8,9 @@ from operator import itemgetter
 from typing import TypeAlias
 
 from ...history import OK, Operation, Value
-from ..findings import Findings, counted, ended
-from .logs import Log, Logs, named
-from .messages import Message, assigned
+from ..findings import Findings, count_noun, describe_completion
+from .logs import Logs, PartitionLog, describe_message
+from .messages import Message, parse_assignment
 
 __all__ = ["follow_consumers", "follow_producers"]
 
@@ -53,7 +53,7 @@ def follow_consumers(logs: Logs, findings: Findings) -> None:
         if consumer is None:
             consumer = consumers[one.process] = _Consumer(logs, findings, ends)
         if messages is None:
-            consumer.move(one, assigned(logs.name, one))
+            consumer.move(one, parse_assignment(logs.name, one))
         ends.append(consumer.poll(number, one, key, messages) if messages else -1)
 
 
@@ -112,7 +112,7 @@ class _Consumer:
             _one, self._position, self._rewound = self._kept
             self._kept = None
 
-    def _walk(self, one: Operation, key: Value, log: Log, messages: Sequence[Message], before: Place | None) -> int:
+    def _walk(self, one: Operation, key: Value, log: PartitionLog, messages: Sequence[Message], before: Place | None) -> int:
         """Check a poll one message at a time.  This is the slow path of `poll`."""
         anew = key in self._rewound
         for message in messages:
@@ -127,7 +127,7 @@ class _Consumer:
         self._rewound.discard(key)
         return -1 if before is None else before[0]
 
-    def _note_jump(self, key: Value, log: Log, place: int, message: Message, one: Operation, before: Place) -> None:
+    def _note_jump(self, key: Value, log: PartitionLog, place: int, message: Message, one: Operation, before: Place) -> None:
         """Record a skip or a nonmonotonic poll."""
         step = place - before[0]
         inside = "int-" if before[1] is one else ""
@@ -137,14 +137,14 @@ class _Consumer:
             return
         log.skip(before[0], place)
         between = log.order[before[0] + 1]
-        more = f" and {counted(step - 2, 'more message')}" if step > 2 else ""
-        missed = named(key, (between, log.values[between])) + more
+        more = f" and {count_noun(step - 2, 'more message')}" if step > 2 else ""
+        missed = describe_message(key, (between, log.values[between])) + more
         self._findings.note(f"{inside}poll-skip", partial(_describe_skip, describe, missed), before[1], one)
 
 
 def _describe_order(what: str, key: Value, message: Message, one: Operation, earlier: Message, before: Operation) -> str:
-    where = "which had just" if before is one else f"after {ended(before)} had"
-    return f"{ended(one)} {what} {named(key, message)}, {where} {what} {named(key, earlier)}"
+    where = "which had just" if before is one else f"after {describe_completion(before)} had"
+    return f"{describe_completion(one)} {what} {describe_message(key, message)}, {where} {what} {describe_message(key, earlier)}"
 
 
 def _describe_skip(describe: Callable[[], str], missed: str) -> str:

@@ -1,7 +1,7 @@
 """Reconstruct each key's log from a history: the value at each offset, its sender, and whether it was polled.
 
 With a million operations, memory use dominates the run time.  Sends and polls are therefore stored in parallel lists and not as objects.  A
-repeated poll is skipped with one subset test against `Log.shown`.
+repeated poll is skipped with one subset test against `PartitionLog.shown`.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ from itertools import accumulate, islice
 from typing import TypeAlias
 
 from ...history import FAIL, OK, Operation, Value, render
-from ..findings import TOLD, Findings, counted, ended
-from .messages import Message, Sending, asks, checked, polled, sent
+from ..findings import MAX_DESCRIBED, Findings, count_noun, describe_completion
+from .messages import Message, Sending, has_poll, parse_polls, parse_sends, validate_messages
 
-__all__ = ["Log", "Logs", "Sent", "named"]
+__all__ = ["Logs", "PartitionLog", "Sent", "describe_message"]
 
 Sent: TypeAlias = tuple[Operation, Value, Message]
 """A sending operation, its key and its message."""
 
 
-def named(key: Value, message: Message) -> str:
+def describe_message(key: Value, message: Message) -> str:
     """Describe a message, such as `'b' in 'k' at offset 1`."""
     offset, value = message
     return f"{render(value)} in {render(key)}{'' if offset is None else f' at offset {offset}'}"
 
 
 @dataclass
-class Log:
+class PartitionLog:
     """The reconstructed log of one key.  `settle` fills in `order`, `index`, `offsets` and `several`.
 
     Attributes:
@@ -67,7 +67,9 @@ class Log:
         """Store the value of an offset, and record a violation if the offset already has another value."""
         other = self.values.setdefault(offset, value)
         if other != value:
-            describe = partial("offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), ended(one))
+            describe = partial(
+                "offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), describe_completion(one)
+            )
             sender = self.sender(other)  # the sender may have received this offset too
             findings.note("inconsistent-offsets", describe, *([sender] if sender is not None else []), one)
             self.others.append((offset, value))
@@ -125,7 +127,7 @@ class Logs:
 
     def __init__(self, name: str, operations: Sequence[Operation], findings: Findings) -> None:
         self.name = name
-        self.by_key: dict[Value, Log] = {}
+        self.by_key: dict[Value, PartitionLog] = {}
         self.polled = 0
         self.excuse: Operation | None = None
         self.mixed = False
@@ -166,11 +168,11 @@ class Logs:
         """Return the operation and messages at index `number` of `polls`."""
         return self._pollers[number], self._polled[1][number] or ()
 
-    def log(self, key: Value) -> Log:
+    def log(self, key: Value) -> PartitionLog:
         """Return the log of `key`, creating it if needed."""
         log = self.by_key.get(key)
         if log is None:
-            log = self.by_key[key] = Log()
+            log = self.by_key[key] = PartitionLog()
         return log
 
     # -- reading the operations -------------------------------------------------------------------------
@@ -187,8 +189,8 @@ class Logs:
                     keys.append(None)
                     rows.append(None)
                 continue
-            sends = sent(name, one) if function != "poll" or one.argument is not None else ()
-            polls = polled(name, one) if function != "send" else ()
+            sends = parse_sends(name, one) if function != "poll" or one.argument is not None else ()
+            polls = parse_polls(name, one) if function != "send" else ()
             if sends:
                 self._take_sends(one, sends)
             if polls:
@@ -199,14 +201,14 @@ class Logs:
                     self.mixed = True
                     self._note_own(one, sends, polls)
             if one.outcome is OK:
-                self.polled += bool(polls) or function == "poll" or (function == "txn" and asks(one))
-            elif self.excuse is None and one.pending and asks(one) and one.process not in manual:
+                self.polled += bool(polls) or function == "poll" or (function == "txn" and has_poll(one))
+            elif self.excuse is None and one.pending and has_poll(one) and one.process not in manual:
                 self.excuse = one
 
     @cached_property
     def _integer_keys(self) -> dict[Value, Value]:
         """A map from strings to the integer keys that were sent.  JSON turns the integer keys of a poll result into strings."""
-        keys = {key for one in self._operations for key, _offset, _value in sent(self.name, one)}
+        keys = {key for one in self._operations for key, _offset, _value in parse_sends(self.name, one)}
         return {str(key): key for key in keys if type(key) is int and str(key) not in keys}
 
     def _take_sends(self, one: Operation, sends: Sequence[Sending]) -> None:
@@ -244,9 +246,9 @@ class Logs:
             keys.append(key)
             rows.append(messages)
 
-    def _take_new_messages(self, one: Operation, key: Value, log: Log, messages: Sequence[Message]) -> None:
+    def _take_new_messages(self, one: Operation, key: Value, log: PartitionLog, messages: Sequence[Message]) -> None:
         """Process a poll that contains new or anomalous messages."""
-        for message in checked(self.name, one, messages):
+        for message in validate_messages(self.name, one, messages):
             if message in log.shown:
                 continue
             offset, value = message
@@ -267,7 +269,7 @@ class Logs:
             # Equal values at different offsets are different messages.
             if own.isdisjoint({(key, message[1], None), (key, message[1], message[0])}):
                 continue
-            describe = partial("{} polls {}, which it sends itself".format, ended(one), named(key, message))
+            describe = partial("{} polls {}, which it sends itself".format, describe_completion(one), describe_message(key, message))
             self._findings.note("precommitted-read", describe, one)
 
     # -- checks that need the whole history -------------------------------------------------------------
@@ -289,21 +291,28 @@ class Logs:
             if attempt is not None and attempt.invoked < (one.completed or 0):
                 continue
             if attempt is None and failed is not None:
-                describe = partial("{} polled {}, which {} did not send".format, ended(one), named(key, message), ended(failed))
+                describe = partial(
+                    "{} polled {}, which {} did not send".format,
+                    describe_completion(one),
+                    describe_message(key, message),
+                    describe_completion(failed),
+                )
                 self._findings.note("aborted-read", describe, failed, one)
             else:
-                describe = partial("{} polled {}, which had not been sent by then".format, ended(one), named(key, message))
+                describe = partial(
+                    "{} polled {}, which had not been sent by then".format, describe_completion(one), describe_message(key, message)
+                )
                 self._findings.note("unexpected", describe, one)
 
-    def _note_duplicates(self, key: Value, log: Log) -> None:
+    def _note_duplicates(self, key: Value, log: PartitionLog) -> None:
         for value, offsets in log.several.items():
             times = log.repeated.get(value, int(value in log.attempts))
             if len(offsets) > max(1, times):
-                sends = f"sent {counted(times, 'time')}" if times else "never sent by a call that did not fail"
+                sends = f"sent {count_noun(times, 'time')}" if times else "never sent by a call that did not fail"
                 where = ", ".join(map(str, sorted(offsets)))
                 describe = partial("{} in {} was {} and is at offsets {}".format, render(value), render(key), sends, where)
                 sender = [log.attempts[value]] if times else []
-                shown = sorted(offsets)[:TOLD] if self._findings.wants("duplicate") else []
+                shown = sorted(offsets)[:MAX_DESCRIBED] if self._findings.wants("duplicate") else []
                 polls = [one for offset in shown for one in self.poller(key, (offset, value))]
                 self._findings.note("duplicate", describe, *sender, *polls)
 

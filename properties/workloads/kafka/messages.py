@@ -12,9 +12,9 @@ from typing import TypeAlias, TypeGuard
 
 from ...history import INFO, OK, Operation, Value, render
 from ...specification import SpecificationError
-from ..shapes import malformed
+from ..shapes import malformed_error
 
-__all__ = ["Message", "Polled", "Sending", "asks", "assigned", "checked", "polled", "sent"]
+__all__ = ["Message", "Polled", "Sending", "has_poll", "parse_assignment", "parse_polls", "parse_sends", "validate_messages"]
 
 Message: TypeAlias = tuple[int | None, Value]
 """A pair (offset, value)."""
@@ -28,7 +28,7 @@ Polled: TypeAlias = tuple[Value, Sequence[Message]]
 POLL = (("poll",),)
 
 
-def sent(name: str, operation: Operation) -> Sequence[Sending]:
+def parse_sends(name: str, operation: Operation) -> Sequence[Sending]:
     """Return (key, offset, value) for each message that an operation tried to send.  Unknown offsets are None.
 
     Raises:
@@ -48,11 +48,11 @@ def _parse_sends(name: str, operation: Operation, returned: Value) -> Sequence[S
     asked = operation.argument
     if not _is_transaction(asked):
         if operation.function == "txn" and asked != ():
-            raise malformed(name, operation, "a transaction is a tuple of micro-operations (send, key, value) and (poll,)")
+            raise malformed_error(name, operation, "a transaction is a tuple of micro-operations (send, key, value) and (poll,)")
         if operation.function != "send":
             return ()
         if not isinstance(asked, tuple) or len(asked) != 2:
-            raise malformed(name, operation, "the argument of send is a key and a value")
+            raise malformed_error(name, operation, "the argument of send is a key and a value")
         key, value = asked
         if returned == asked:
             returned = None  # An echo of the argument has no offset, though it may look like one.
@@ -64,16 +64,17 @@ def _parse_sends(name: str, operation: Operation, returned: Value) -> Sequence[S
     for part, result in zip(asked, results, strict=True):
         if part[0] == "send":
             if len(part) != 3 or not isinstance(result, tuple) or len(result) != 3:
-                raise malformed(name, operation, "what is sent is (send, key, value)")
+                raise malformed_error(name, operation, "what is sent is (send, key, value)")
             offset = None if result[2] == part[2] else _offset(name, operation, result[2], part[2])
             messages.append((part[1], offset, part[2]))
     return messages
 
 
-def polled(name: str, operation: Operation) -> Sequence[Polled]:
+def parse_polls(name: str, operation: Operation) -> Sequence[Polled]:
     """Return (key, messages) for each poll result of an operation, in order.
 
-    The caller must validate the messages of an `ok` operation with `checked`, which is slow.  Other operations are validated here, and a
+    The caller must validate the messages of an `ok` operation with `validate_messages`, which is slow.  Other operations are validated
+    here, and a
     malformed result counts as empty.
 
     Raises:
@@ -84,7 +85,7 @@ def polled(name: str, operation: Operation) -> Sequence[Polled]:
     if operation.outcome is OK:
         return _parse_polls(name, operation)
     try:
-        return [(key, checked(name, operation, messages)) for key, messages in _parse_polls(name, operation)]
+        return [(key, validate_messages(name, operation, messages)) for key, messages in _parse_polls(name, operation)]
     except SpecificationError:
         return ()
 
@@ -98,17 +99,17 @@ def _parse_polls(name: str, operation: Operation) -> Sequence[Polled]:
     return found[0] if len(found) == 1 else [one for several in found for one in several]
 
 
-def asks(operation: Operation) -> bool:
+def has_poll(operation: Operation) -> bool:
     """Return True if the operation includes a poll."""
     asked = operation.argument
     return any(part[0] == "poll" for part in asked) if _is_transaction(asked) else operation.function == "poll"
 
 
-def assigned(name: str, operation: Operation) -> tuple[Value, ...]:
+def parse_assignment(name: str, operation: Operation) -> tuple[Value, ...]:
     """Return the keys of an `assign` or `subscribe` operation."""
     keys = operation.argument
     if not isinstance(keys, tuple):
-        raise malformed(name, operation, f"the argument of {operation.function} is a collection of keys")
+        raise malformed_error(name, operation, f"the argument of {operation.function} is a collection of keys")
     return keys
 
 
@@ -128,7 +129,7 @@ def _offset(name: str, operation: Operation, returned: Value, value: Value) -> i
         returned = returned[0]
     if returned is None or type(returned) is int:
         return returned
-    raise malformed(name, operation, f"a send returns an offset, or an offset and the value, not {render(returned)}")
+    raise malformed_error(name, operation, f"a send returns an offset, or an offset and the value, not {render(returned)}")
 
 
 def _by_key(name: str, operation: Operation, returned: Value) -> Sequence[Polled]:
@@ -139,13 +140,13 @@ def _by_key(name: str, operation: Operation, returned: Value) -> Sequence[Polled
             if not isinstance(row, tuple) or len(row) != 2:
                 break
             if not isinstance(row[1], tuple):
-                raise malformed(name, operation, f"the messages of a key are pairs of offset and value, not {render(row[1])}")
+                raise malformed_error(name, operation, f"the messages of a key are pairs of offset and value, not {render(row[1])}")
         else:
             return rows
-    raise malformed(name, operation, f"a poll returns messages by key, not {render(returned)}")
+    raise malformed_error(name, operation, f"a poll returns messages by key, not {render(returned)}")
 
 
-def checked(name: str, operation: Operation, messages: Sequence[Message]) -> Sequence[Message]:
+def validate_messages(name: str, operation: Operation, messages: Sequence[Message]) -> Sequence[Message]:
     """Validate `messages` and return them.
 
     Raises:
@@ -153,5 +154,5 @@ def checked(name: str, operation: Operation, messages: Sequence[Message]) -> Seq
     """
     for message in messages:
         if not isinstance(message, tuple) or len(message) != 2 or not (message[0] is None or type(message[0]) is int):
-            raise malformed(name, operation, f"a message is an offset and a value, not {render(message)}")
+            raise malformed_error(name, operation, f"a message is an offset and a value, not {render(message)}")
     return messages

@@ -43,10 +43,10 @@ from typing import ClassVar
 
 from ...history import Operation, Value
 from ...verdict import Verdict
-from ..findings import Findings, counted, ended
+from ..findings import Findings, count_noun, describe_completion
 from ..workload import Workload
 from .clients import follow_consumers, follow_producers
-from .logs import Logs, Sent, named
+from .logs import Logs, Sent, describe_message
 from .messages import Message
 from .transactions import CYCLES, note_cycles
 
@@ -94,14 +94,17 @@ class KafkaLog(Workload):
             return self._unknown("nothing was ever polled")
         if excused:
             send, key, message = excused[0]
-            maybe = f"and {ended(logs.excuse)} may have polled it" if logs.excuse is not None else ""
-            return self._unknown(f"{_describe_lost(logs, send, key, message)}, {maybe} ({counted(len(excused), 'message')} like this)")
+            maybe = f"and {describe_completion(logs.excuse)} may have polled it" if logs.excuse is not None else ""
+            return self._unknown(f"{_describe_lost(logs, send, key, message)}, {maybe} ({count_noun(len(excused), 'message')} like this)")
         if unseen and self.final_polls is None:
             send, key, message = logs.message_at(unseen[0])
-            what = f"{named(key, message)}, sent by {ended(send)}, was never polled ({counted(len(unseen), 'message')} like this)"
+            what = (
+                f"{describe_message(key, message)}, sent by {describe_completion(send)}, was never polled ("
+                f"{count_noun(len(unseen), 'message')} like this)"
+            )
             return self._unknown(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
-        besides = f"; {counted(len(unseen), 'acknowledged message')} not polled" if unseen else ""
-        return self._valid(f"{counted(logs.polled, 'poll')} in the order of {counted(len(logs.by_key), 'log')}{besides}")
+        besides = f"; {count_noun(len(unseen), 'acknowledged message')} not polled" if unseen else ""
+        return self._valid(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
 
     def _note_missing(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
         """Record lost and unseen messages.  Return the missing messages that a poll of unknown outcome may have consumed."""
@@ -119,9 +122,9 @@ class KafkaLog(Workload):
 
 
 def _describe_lost(logs: Logs, send: Operation, key: Value, message: Message) -> str:
-    highest = named(key, logs.by_key[key].highest)
-    return f"{named(key, message)}, sent by {ended(send)}, was never polled, though {highest} was"
+    highest = describe_message(key, logs.by_key[key].highest)
+    return f"{describe_message(key, message)}, sent by {describe_completion(send)}, was never polled, though {highest} was"
 
 
 def _describe_unseen(send: Operation, key: Value, message: Message) -> str:
-    return f"{named(key, message)} sent by {ended(send)} was never polled"
+    return f"{describe_message(key, message)} sent by {describe_completion(send)} was never polled"

@@ -23,11 +23,11 @@ from itertools import islice
 from operator import attrgetter
 
 from ...history import FAIL, Operation, Value
-from ...isolation.anomalies import Why
-from ...isolation.cycles import cycles
+from ...isolation.anomalies import EdgeExplanation
+from ...isolation.cycles import classify_cycles
 from ...isolation.dependencies import NEVER, WR, WW, Dependencies
-from ...isolation.explain_cycle import in_words, summary
-from ...isolation.explain_transactions import in_history, introduced, named, shown
+from ...isolation.explain_cycle import build_cycle_anomaly, summarize_anomaly
+from ...isolation.explain_transactions import format_legend_line, format_txn_name, format_txn_value, in_history
 from ..findings import Findings
 from .logs import Logs
 from .messages import Polled, Sending
@@ -48,10 +48,10 @@ def note_cycles(logs: Logs, findings: Findings, isolated_sends: bool) -> None:
     if graph.dependencies.consistent():
         return
     by_id = {one.id: one for one in graph.operations}
-    for kind, cycle in cycles(graph.dependencies, [one.process for one in graph.operations]):
-        anomaly = in_words(kind, cycle, graph.operations, graph.why)
+    for kind, cycle in classify_cycles(graph.dependencies, [one.process for one in graph.operations]):
+        anomaly = build_cycle_anomaly(kind, cycle, graph.operations, graph.why)
         involved = [by_id[number] for number in anomaly.operations]
-        findings.note(kind, partial(summary, anomaly), *involved, lines=(*graph.legend(involved), *anomaly.lines))
+        findings.note(kind, partial(summarize_anomaly, anomaly), *involved, lines=(*graph.legend(involved), *anomaly.lines))
 
 
 class _Transactions:
@@ -88,22 +88,29 @@ class _Transactions:
                         self.dependencies.add(last, sender, WW)
                     last = sender
 
-    def why(self, source: int, target: int, kind: int) -> Why:
+    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`."""
         one, other = (f"T{self.operations[place].id}" for place in (source, target))
         if kind == WR:
             key, value = next((key, value) for key, value, sender in self._polled(self.operations[target]) if sender == source)
-            return Why(f"{one} sent {shown(value)} to {shown(key)} before {other} polled it", shown(key))
+            return EdgeExplanation(
+                f"{one} sent {format_txn_value(value)} to {format_txn_value(key)} before {other} polled it", format_txn_value(key)
+            )
         key, value, later = next(self._adjacent_sends(source, target))
-        return Why(f"{one} sent {shown(value)} to {shown(key)} before {other} sent {shown(later)}", shown(key))
+        return EdgeExplanation(
+            f"{one} sent {format_txn_value(value)} to {format_txn_value(key)} before {other} sent {format_txn_value(later)}",
+            format_txn_value(key),
+        )
 
     def legend(self, operations: Sequence[Operation]) -> Iterator[str]:
         """Yield one line per transaction, such as `T3 (c1, event 8): send 1 to k, poll l = [2 3] -> ok`."""
         for operation, place in zip(operations, in_history(operations), strict=True):
-            did = [f"send {shown(value)} to {shown(key)}" for key, _offset, value in self._sends.get(operation.id, ())]
+            did = [
+                f"send {format_txn_value(value)} to {format_txn_value(key)}" for key, _offset, value in self._sends.get(operation.id, ())
+            ]
             for key, messages in self._polls.get(operation.id, ()):
-                did.append(f"poll {shown(key)} = {shown(tuple(message[1] for message in messages))}")
-            yield introduced(named(operation, place), operation, did)
+                did.append(f"poll {format_txn_value(key)} = {format_txn_value(tuple(message[1] for message in messages))}")
+            yield format_legend_line(format_txn_name(operation, place), operation, did)
 
     def _polled(self, one: Operation) -> Iterator[tuple[Value, Value, int]]:
         """Yield (key, value, sender) for each polled message whose sender is known."""

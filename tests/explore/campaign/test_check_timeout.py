@@ -9,8 +9,8 @@ from typing import ClassVar
 import pytest
 from explore_scenarios import OneServer
 
-from killpoint.explore.campaign.check_timeout import Patience, listening, longest
-from killpoint.explore.campaign.sampling_timer import ticking
+from killpoint.explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from killpoint.explore.campaign.sampling_timer import sample_main_thread
 from killpoint.explore.generate import crossings
 from killpoint.properties import (
     Complete,
@@ -26,7 +26,7 @@ from killpoint.properties import (
     Status,
     Verdict,
 )
-from killpoint.properties._support.interruption import watching
+from killpoint.properties._support.interruption import check_watcher
 from killpoint.properties.consistency import SequentiallyConsistent
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
@@ -56,16 +56,16 @@ def crashed_writes(number):
 
 
 def impatient(tell=lambda _line: None, **limits):
-    """Return a `Patience` whose clock advances three seconds on every reading."""
+    """Return a `CheckTimer` whose clock advances three seconds on every reading."""
     clock = iter(range(0, 10**9, 3))
-    return Patience(tell, clock=lambda: next(clock), **limits)
+    return CheckTimer(tell, clock=lambda: next(clock), **limits)
 
 
 @pytest.fixture
 def told():
     """Collect the progress lines."""
     lines = []
-    with listening(impatient(lines.append)):
+    with monitor_checks(impatient(lines.append)):
         yield lines
 
 
@@ -95,7 +95,7 @@ def test_a_sequential_consistency_search_names_its_model(told):
 
 
 def test_a_search_without_a_limit_of_its_own_is_ended():
-    with listening(impatient(limit=60.0)):
+    with monitor_checks(impatient(limit=60.0)):
         verdict = Linearizable(Notes(), budget=None).judge(crashed_writes(30).operations)
     assert verdict.status == "unknown", verdict
     assert verdict.reason.startswith("not decided within 60 s, which depends on the machine (KILLPOINT_JUDGING sets another limit): ")
@@ -125,7 +125,7 @@ class Patient(OneServer):
 def test_an_endless_property_is_unknown_and_the_others_are_checked():
     lines = []
     patience = impatient(lines.append, limit=20.0)
-    with listening(patience), ticking(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.look):
         record = run(Schedule(scenario="Patient", seed=1), Patient)
     assert {verdict.name: verdict.status.value for verdict in record.verdicts} == {
         "NoCrash": "valid",
@@ -162,10 +162,10 @@ class Feeding(OneServer):
 
 @pytest.mark.parametrize("stopped", [False, True])
 def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch):
-    monkeypatch.setattr(watching, "stop", lambda: stopped)
-    patience = Patience(lambda _line: None, limit=float("inf") if stopped else 0.3)
+    monkeypatch.setattr(check_watcher, "stop", lambda: stopped)
+    patience = CheckTimer(lambda _line: None, limit=float("inf") if stopped else 0.3)
     schedule = Schedule("Feeding", 1, (Call(0.1, "c1", "write", {"value": 1}), Call(0.2, "c1", "read")), budget="unlimited")
-    with listening(patience), ticking(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.look):
         record = run(schedule, Feeding)
     assert [(verdict.name, verdict.status.value) for verdict in record.verdicts] == [
         ("NoCrash", "valid"),
@@ -179,9 +179,9 @@ def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch
 
 
 def test_a_stop_request_interrupts_the_check(monkeypatch):
-    monkeypatch.setattr(watching, "stop", lambda: True)
+    monkeypatch.setattr(check_watcher, "stop", lambda: True)
     patience = impatient()
-    with listening(patience), ticking(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.look):
         record = run(Schedule(scenario="Patient", seed=1), Patient)
     assert record.verdicts[1].reason == "not decided when it was stopped, after 3 s"
 
@@ -192,7 +192,7 @@ def test_an_existing_alarm_handler_is_left_alone():
 
     before = signal.signal(signal.SIGALRM, theirs)
     try:
-        with ticking(impatient().look):
+        with sample_main_thread(impatient().look):
             assert signal.getsignal(signal.SIGALRM) is theirs
             assert signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
     finally:
@@ -206,4 +206,4 @@ def test_calibration_checks_no_properties():
 @pytest.mark.parametrize(("given", "seconds"), [("", 60.0), ("2.5", 2.5), ("0", float("inf"))])
 def test_the_limit_can_be_set(given, seconds, monkeypatch):
     monkeypatch.setenv("KILLPOINT_JUDGING", given)
-    assert longest() == seconds
+    assert check_time_limit() == seconds

@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from killpoint.explore.crashes.points import Outcome
-from killpoint.explore.crashes.sweep import Survey
+from killpoint.explore.crashes.points import CrashOutcome
+from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.sim.scenario import Scenario
 
@@ -39,13 +39,13 @@ JOURNAL = _block("# journal.py")
 
 def surveyed(
     scenario: type[Scenario], operations: int, *, seed: int = 0, again: bool = False, jobs: int = 2, samples: int = 2
-) -> list[Outcome]:
-    found = Survey(scenario, workload(scenario, operations, seed=seed), again=again, samples=samples)
-    outcomes: list[Outcome] = []
+) -> list[CrashOutcome]:
+    found = CrashSweep(scenario, workload(scenario, operations, seed=seed), again=again, samples=samples)
+    outcomes: list[CrashOutcome] = []
     found.carry_out(outcomes.extend, range(len(found.plan().crashes)), jobs=jobs)
     return outcomes
 
 
-def failed(outcomes: Sequence[Outcome]) -> set[str]:
+def failed(outcomes: Sequence[CrashOutcome]) -> set[str]:
     assert not [outcome.error for outcome in outcomes if outcome.error]
     return {outcome.property for outcome in outcomes if outcome.verdict == "invalid"}

@@ -9,8 +9,8 @@ import pytest
 from crash_runs import JOURNAL, Written
 
 from killpoint.cli import main
-from killpoint.explore.crashes.results import Tally, keep, kept
-from killpoint.explore.crashes.sweep import Survey
+from killpoint.explore.crashes.results import SweepTally, load_sweep_state, save_sweep_state
+from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 
 
@@ -39,16 +39,16 @@ def test_a_resumed_sweep_gives_the_same_table(written: Written, capsys: pytest.C
     whole = json.loads(told(capsys, "quiet.py", "--json")[1])
     names = ("scenario", "mutant", "operations", "seed", "samples", "again", "noise", "together", "exhaustive", "most")
     asked = {**{name: whole[name] for name in names}, "code": script.code_digest()}
-    survey = Survey(script, workload(script, 0, reference="quiet.py"))
-    plan, half = survey.plan(), Tally()
+    survey = CrashSweep(script, workload(script, 0, reference="quiet.py"))
+    plan, half = survey.plan(), SweepTally()
     half.expect(plan.boundaries, len(plan.crashes))
     survey.carry_out(half.add, range(3))
-    keep(Path(".killpoint/quiet.crashes.json"), asked, half)
+    save_sweep_state(Path(".killpoint/quiet.crashes.json"), asked, half)
     rest = json.loads(told(capsys, "quiet.py", "--json", "--resume")[1])
     assert rest["boundaries"] == whole["boundaries"]
     assert rest["total"] == rest["next"] == whole["total"] > 3
     half.total += 1
-    keep(Path(".killpoint/quiet.crashes.json"), asked, half)
+    save_sweep_state(Path(".killpoint/quiet.crashes.json"), asked, half)
     code, _, said = told(capsys, "quiet.py", "--resume")
     assert (code, f"had {half.total} crashes, and this one has {whole['total']}" in said) == (3, True)
     Path(".killpoint/quiet.crashes.json").unlink()
@@ -58,12 +58,12 @@ def test_a_resumed_sweep_gives_the_same_table(written: Written, capsys: pytest.C
 
 def test_the_state_of_another_sweep_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "state.json"
-    keep(path, {"seed": 1}, Tally())
-    assert kept(path, {"seed": 1}) == Tally()
+    save_sweep_state(path, {"seed": 1}, SweepTally())
+    assert load_sweep_state(path, {"seed": 1}) == SweepTally()
     with pytest.raises(ValueError, match="seed was 1 then, not 2"):
-        kept(path, {"seed": 2})
+        load_sweep_state(path, {"seed": 2})
     with pytest.raises(ValueError, match="exhaustive was True then, not False"):  # older sweeps were always exhaustive
-        kept(path, {"seed": 1, "exhaustive": False})
+        load_sweep_state(path, {"seed": 1, "exhaustive": False})
     path.write_text("{")
     with pytest.raises(ValueError, match="does not hold the state of an interrupted"):
-        kept(path, {"seed": 1})
+        load_sweep_state(path, {"seed": 1})

@@ -13,11 +13,11 @@ import pytest
 from crash_runs import Written, failed, surveyed
 
 from killpoint.cli import main
-from killpoint.explore.campaign.sources import Source
+from killpoint.explore.campaign.sources import ModuleSource
 from killpoint.explore.crashes import fork as branches
 from killpoint.explore.crashes.points import KILL, Crash, Point
-from killpoint.explore.crashes.results import KeptError, Tally, keep, kept
-from killpoint.explore.crashes.sweep import Survey, judged, schedule_with
+from killpoint.explore.crashes.results import SweepStateError, SweepTally, load_sweep_state, save_sweep_state
+from killpoint.explore.crashes.sweep import CrashSweep, make_crash_outcome, schedule_with
 from killpoint.explore.crashes.workload import workload
 from killpoint.sim.session import run
 
@@ -34,7 +34,7 @@ IN_PLACE = 'TEXT = "whole"\ndef write():\n    Path("data").write_text(TEXT)\n'
 def forks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the sweep fork although earlier tests have left idle threads."""
     monkeypatch.setattr(sys, "_current_frames", lambda: {0: None})
-    if not branches.possible():
+    if not branches.fork_is_safe():
         pytest.skip("this system has no fork")
 
 
@@ -62,7 +62,7 @@ def test_a_sweep_meets_the_same_states_as_every_keep_at_every_boundary(written: 
     script = written("generated", generated(Random(seed)))
     calls = workload(script, 0)
     expected = set()
-    for step in Survey(script, calls).plan().steps:
+    for step in CrashSweep(script, calls).plan().steps:
         (strike,) = run(schedule_with(calls, [Crash(step.point, "none")], 0), script).strikes
         places = range(int(strike.detail.split()[3]) if strike.detail else 0)  # kept 0 of N units
         subsets = [subset for size in range(len(places) + 1) for subset in combinations(places, size)]
@@ -103,9 +103,9 @@ def test_a_second_crash_whose_process_dies_has_an_outcome(written: Written) -> N
     script = written("dies", f"{HEAD}def main(): pass\n{check}")
     planned = len(surveyed(script, 0, again=True))
     with pytest.MonkeyPatch.context() as patch:
-        say = branches.Branches.say
+        say = branches.ForkPool.say
         test = os.getpid()  # the child of a first crash is its grandchild
-        patch.setattr(branches.Branches, "say", lambda self, data: say(self, data if ancestor(2) == test else b""))
+        patch.setattr(branches.ForkPool, "say", lambda self, data: say(self, data if ancestor(2) == test else b""))
         outcomes = surveyed(script, 0, again=True)
     assert len(outcomes) == planned > 1
     assert all(outcome.error for outcome in outcomes if len(outcome.crashes) == 2)
@@ -130,9 +130,9 @@ def test_check_does_not_see_what_main_left_in_a_module_of_the_user(written: Writ
 def test_a_run_in_which_the_crash_never_comes_is_not_valid(written: Written) -> None:
     script = written("short", f"{HEAD}def main(): pass\ndef check(): pass\n")
     calls = workload(script, 0)
-    (step,) = Survey(script, calls).plan().steps
+    (step,) = CrashSweep(script, calls).plan().steps
     crashes = [Crash(Point(step.point.host, "disk:write", 1, 0.0), KILL)]
-    outcome = judged(0, crashes, 0, run(schedule_with(calls, crashes, 0), script))
+    outcome = make_crash_outcome(0, crashes, 0, run(schedule_with(calls, crashes, 0), script))
     assert (outcome.verdict, outcome.reached) == ("unknown", False)
 
 
@@ -192,6 +192,6 @@ def test_a_sampled_sweep_reports_its_share(written: Written, capsys: pytest.Capt
 
 def test_a_sweep_does_not_resume_after_a_module_has_changed(tmp_path: Path) -> None:
     (tmp_path / "edited.py").write_text("changed = True\n")
-    keep(tmp_path / "state.json", {}, Tally(sources={"edited": Source(str(tmp_path / "edited.py"), "before")}))
-    with pytest.raises(KeptError, match=r"the module edited \(.*\) has changed since"):
-        kept(tmp_path / "state.json", {})
+    save_sweep_state(tmp_path / "state.json", {}, SweepTally(sources={"edited": ModuleSource(str(tmp_path / "edited.py"), "before")}))
+    with pytest.raises(SweepStateError, match=r"the module edited \(.*\) has changed since"):
+        load_sweep_state(tmp_path / "state.json", {})

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from crash_runs import Written
 
-from killpoint.explore.crashes.points import KILL, Outcome
-from killpoint.explore.crashes.sweep import Survey
+from killpoint.explore.crashes.points import KILL, CrashOutcome
+from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 
 DOCS = Path(__file__).parents[3] / "docs"
@@ -34,10 +34,10 @@ def test_the_table_lists_every_script_and_agrees_with_its_docstring() -> None:
 @pytest.mark.parametrize("name", TABLE)
 def test_a_protocol_has_the_result_in_the_table(written: Written, name: str, persistence: str) -> None:
     script = written(name, source(name))
-    survey = Survey(script, workload(script, 0, persistence=persistence))
+    survey = CrashSweep(script, workload(script, 0, persistence=persistence))
     plan = survey.plan()
     assert (plan.outcome.verdict, plan.coverage.sampled) == ("valid", 0)
-    outcomes: list[Outcome] = []
+    outcomes: list[CrashOutcome] = []
     survey.carry_out(outcomes.extend, range(len(plan.crashes)))
     assert [outcome for outcome in outcomes if outcome.error or outcome.verdict == "unknown"] == []
     failures = [outcome for outcome in outcomes if outcome.verdict == "invalid"]

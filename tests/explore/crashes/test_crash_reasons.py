@@ -12,7 +12,7 @@ from killpoint.cli import crashes, main
 from killpoint.explore.crashes import results as tally
 from killpoint.explore.crashes.dedupe import Sampling
 from killpoint.explore.crashes.reasons import reason_pattern
-from killpoint.explore.crashes.sweep import Plan, Survey
+from killpoint.explore.crashes.sweep import CrashSweep, SweepPlan
 from killpoint.explore.crashes.workload import workload
 
 TWO_BUGS = """
@@ -102,10 +102,10 @@ def test_an_unknown_kind_is_refused(written: Written, capsys: pytest.CaptureFixt
 
 def test_a_plan_still_takes_a_record_as_in_the_first_release(written: Written) -> None:
     script = written("two", TWO_BUGS)
-    plan = Survey(script, workload(script, 0)).plan()
+    plan = CrashSweep(script, workload(script, 0)).plan()
     record = plan.record
     assert record.digest == plan.outcome.digest
-    assert Plan(plan.crashes, plan.boundaries, record).record is record
+    assert SweepPlan(plan.crashes, plan.boundaries, record).record is record
 
 
 def test_sampling_still_yields_the_disk_states_of_the_first_release() -> None:

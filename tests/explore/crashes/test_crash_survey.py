@@ -10,10 +10,10 @@ import pytest
 from crash_runs import NAMELESS, READ_NOT_SYNCED, STORE, TWICE, WRONG, Written, failed, surveyed
 
 from killpoint.explore.crashes import sweep as survey
-from killpoint.explore.crashes.dedupe import Remains
-from killpoint.explore.crashes.plan import Choice
-from killpoint.explore.crashes.points import KILL, Crash, Outcome, Point
-from killpoint.explore.crashes.sweep import Survey, schedule_with, thinned
+from killpoint.explore.crashes.dedupe import CoveredStates
+from killpoint.explore.crashes.plan import CrashChooser
+from killpoint.explore.crashes.points import KILL, Crash, CrashOutcome, Point
+from killpoint.explore.crashes.sweep import CrashSweep, sample_crashes, schedule_with
 from killpoint.explore.crashes.workload import workload
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim import codec
@@ -61,18 +61,18 @@ def test_outcomes_do_not_depend_on_jobs_or_forking(written: Written, monkeypatch
     scenario = written("store", WRONG)
     outcomes = surveyed(scenario, 4, again=True, jobs=3)
     assert surveyed(scenario, 4, again=True, jobs=1) == outcomes
-    monkeypatch.setattr(survey, "possible", lambda: False)
+    monkeypatch.setattr(survey, "fork_is_safe", lambda: False)
     assert surveyed(scenario, 4, again=True) == outcomes
 
 
 @pytest.mark.parametrize(("text", "seed"), [(WRONG, 0), (NAMELESS, 0), (STORE, 1)])
 def test_skipped_crashes_find_nothing_new(written: Written, monkeypatch: pytest.MonkeyPatch, text: str, seed: int) -> None:
-    def ways(outcomes: Sequence[Outcome]) -> set[tuple[str, str]]:
+    def ways(outcomes: Sequence[CrashOutcome]) -> set[tuple[str, str]]:
         return {(outcome.property, outcome.kind) for outcome in outcomes if outcome.verdict == "invalid"}
 
     scenario = written("store", text)
     few = surveyed(scenario, 5, seed=seed, samples=0)
-    monkeypatch.setattr(Remains, "new", lambda *arguments: arguments[-1])
+    monkeypatch.setattr(CoveredStates, "new", lambda *arguments: arguments[-1])
     every = surveyed(scenario, 5, seed=seed, samples=0)
     assert len(every) > 2 * len(few)
     assert ways(every) == ways(few)
@@ -82,7 +82,7 @@ def test_a_shortened_recovery_phase_gives_the_same_verdict(written: Written, mon
     scenario = written("store", WRONG)
     early = surveyed(scenario, 8, samples=0)
     assert any(not outcome.digest for outcome in early)
-    monkeypatch.setattr(Choice, "patient", lambda _self, _crash: True)
+    monkeypatch.setattr(CrashChooser, "patient", lambda _self, _crash: True)
     late = surveyed(scenario, 8, samples=0)
     assert all(outcome.digest for outcome in late)
     assert [(each.verdict, each.property, each.kind) for each in early] == [(each.verdict, each.property, each.kind) for each in late]
@@ -102,14 +102,14 @@ def test_schedules_in_which_all_hosts_crash_can_be_read_again(written: Written, 
 def test_sampling_keeps_rare_crashes_and_spreads_the_others_evenly() -> None:
     common = [Crash(Point("db", "send", place, 0.0), KILL) for place in range(1, 91)]
     rare = [Crash(Point("db", "disk:rename", place, 0.0), KILL) for place in range(1, 4)]
-    assert thinned([*common, *rare], None) == tuple(range(93))
-    assert thinned([*common, *rare], 13) == (*range(0, 90, 9), 90, 91, 92)
-    assert thinned([*common, *rare], 0) == ()
+    assert sample_crashes([*common, *rare], None) == tuple(range(93))
+    assert sample_crashes([*common, *rare], 13) == (*range(0, 90, 9), 90, 91, 92)
+    assert sample_crashes([*common, *rare], 0) == ()
 
 
 def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
     calls = workload(CivicTrust, 60)
-    every, some = (Survey(CivicTrust, calls, exhaustive=exhaustive).plan().crashes for exhaustive in (True, False))
+    every, some = (CrashSweep(CivicTrust, calls, exhaustive=exhaustive).plan().crashes for exhaustive in (True, False))
     assert set(some) < set(every)
     assert len(some) < 0.9 * len(every)
     events = {crash.point.event for crash in every}
@@ -118,7 +118,7 @@ def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
 
 def test_a_host_is_crashed_after_each_new_acknowledgement(written: Written) -> None:
     scenario = written("store", STORE)
-    plan = Survey(scenario, workload(scenario, 200), samples=0).plan()
+    plan = CrashSweep(scenario, workload(scenario, 200), samples=0).plan()
     puts = [operation for operation in plan.record.history.operations if operation.function == "put"]
     assert len(puts) > 80
     crashes = [crash.point.time for crash in plan.crashes]

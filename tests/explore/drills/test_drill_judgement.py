@@ -12,7 +12,7 @@ from killpoint import Drill, ends, faults, observes
 from killpoint.explore.drills import conduct, drills_of, judged, planned, simulated
 from killpoint.explore.drills.drill import DrillError
 from killpoint.properties.verdict import Status
-from killpoint.report.drill import Check, DrillReport
+from killpoint.report.drill import DrillCheck, DrillReport
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject
 
@@ -28,7 +28,7 @@ def of(scenario: type[Scenario], drill: Drill, seed: int = 0) -> DrillReport:
     return judged(drill, simulated(planned(drill, scenario, seed=seed), scenario), scenario, command="killpoint drill")
 
 
-def check(found: DrillReport, name: str) -> Check:
+def check(found: DrillReport, name: str) -> DrillCheck:
     """Return the check whose name has this prefix."""
     return next(one for one in found.checks if one.name.startswith(name))
 

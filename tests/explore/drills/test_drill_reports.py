@@ -13,7 +13,7 @@ from drilled import Lonely, Store
 
 from killpoint import Drill, faults
 from killpoint.explore.drills import drills_of, judged, planned, simulated
-from killpoint.report.drill import Call, DrillReport, Moment
+from killpoint.report.drill import DrillCall, DrillReport, TimelineEntry
 from killpoint.report.drill_journal import drill_journal
 from killpoint.report.drill_page import MOST, drill_page
 from killpoint.report.drill_text import drill_lines, drill_markdown
@@ -65,7 +65,7 @@ def test_user_text_is_escaped_in_every_format(failed: DrillReport) -> None:
     odd = msgspec.structs.replace(
         failed, drill=HOSTILE, about=HOSTILE, scenario=HOSTILE, gone=HOSTILE, expected=HOSTILE, lanes=(lane,), facts={HOSTILE: HOSTILE}
     )
-    odd = msgspec.structs.replace(odd, moments=(Moment("injected", 2.0, HOSTILE),), calls=(Call(1.0, 0.1, "ok", HOSTILE),))
+    odd = msgspec.structs.replace(odd, moments=(TimelineEntry("injected", 2.0, HOSTILE),), calls=(DrillCall(1.0, 0.1, "ok", HOSTILE),))
     assert set(Elements(drill_page(odd)).names) == {*Elements(drill_page(failed)).names}
     markdown = drill_markdown(odd)
     prose = re.sub(r"(`+).*?\1", "", re.sub(r"\\.", "", markdown), flags=re.DOTALL)
@@ -107,7 +107,7 @@ def test_the_journal_of_a_missed_fault_is_well_formed_and_does_not_pass() -> Non
 
 
 def test_only_a_part_of_many_calls_is_drawn_but_every_one_that_failed(passed: DrillReport) -> None:
-    calls = [Call(place / 1000, 0.01, "info" if place % 1000 == 0 else "ok", "c1 add(1)") for place in range(3 * MOST)]
+    calls = [DrillCall(place / 1000, 0.01, "info" if place % 1000 == 0 else "ok", "c1 add(1)") for place in range(3 * MOST)]
     page = drill_page(msgspec.structs.replace(passed, calls=tuple(calls)))
     assert page.count('<circle class="info"') >= 3 * MOST // 1000
     assert page.count('<circle class="ok"') < 2 * MOST

@@ -15,8 +15,8 @@ from killpoint.explore.nemeses.bridge_restart import plan_bridge_restarts
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.shrink import shrink
-from killpoint.explore.shrink.ordering import noisy
-from killpoint.explore.shrink.restarts import contenders
+from killpoint.explore.shrink.ordering import has_noise
+from killpoint.explore.shrink.restarts import generate_contention_prefix
 from killpoint.properties import Linearizable, Refusal, Specification
 from killpoint.sim.faults import Delay, Kill, Partition, PowerLoss
 from killpoint.sim.mix import AT_ONCE
@@ -157,7 +157,7 @@ def test_calls_on_one_key_go_to_different_hosts():
 
 def test_the_shrinker_tries_bridges_for_a_failure_that_had_none():
     record = run(Schedule(Paxos.label(), 1, ()), Paxos)
-    assert 5 < sum(has_bridge(contenders(record, Paxos, (), Random(number))) for number in range(40)) < 30
+    assert 5 < sum(has_bridge(generate_contention_prefix(record, Paxos, (), Random(number))) for number in range(40)) < 30
 
 
 def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_actions():
@@ -165,7 +165,7 @@ def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_act
     small = shrink(ForgetsPromises, next(record for record in records if record.failure is not None), budget=300).schedule
     assert any(isinstance(fault, Kill) for fault in faults_of(small.actions))
     assert len(small.actions) <= 6
-    assert not noisy(small)
+    assert not has_noise(small)
     assert run(small, Paxos).failure is None
 
 

@@ -11,7 +11,7 @@ import trio
 from explore_scenarios import OneServer, Rough
 
 from killpoint import Client, Host, Scenario, faults, operation
-from killpoint.explore.calibration import replacement
+from killpoint.explore.calibration import measure_failover
 from killpoint.explore.campaign import search
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.fault_pairs import FaultPairs
@@ -107,15 +107,15 @@ class Alphabet(Scenario):
 
 
 def test_the_failover_time_is_measured() -> None:
-    found = replacement(Alphabet)
+    found = measure_failover(Alphabet)
     assert found is not None
     assert 0.3 < found.seconds < 0.6
 
 
 def test_there_is_no_failover_time_without_roles_or_a_successor() -> None:
-    assert replacement(OneServer) is None
-    assert replacement(type("Alone", (Alphabet,), {"hosts": {"n1": member}})) is None
-    assert replacement(Rough) is None
+    assert measure_failover(OneServer) is None
+    assert measure_failover(type("Alone", (Alphabet,), {"hosts": {"n1": member}})) is None
+    assert measure_failover(Rough) is None
 
 
 # -- bugs that the nemesis finds ------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.late_messages import LEAST, MOST, inject_late_messages
 from killpoint.explore.shrink import shrink
-from killpoint.explore.shrink.ordering import noisy
+from killpoint.explore.shrink.ordering import has_noise
 from killpoint.sim.faults import Duplicate, Reorder
 from killpoint.sim.schedule import Inject
 
@@ -65,4 +65,4 @@ def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_
     (fault,) = (action.fault for action in small.actions if isinstance(action, Inject))
     assert isinstance(fault, Duplicate)
     assert fault.seconds >= LEAST
-    assert (len(small.actions), noisy(small)) == (4, False)
+    assert (len(small.actions), has_noise(small)) == (4, False)

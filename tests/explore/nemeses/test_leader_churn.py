@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 from killpoint import faults
-from killpoint.explore.calibration import Crossing, Replacement
-from killpoint.explore.generate import generate, replacements
+from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
+from killpoint.explore.generate import cached_failover, generate
 from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
 from killpoint.explore.nemeses.leader_churn import LeaderChurn
 from killpoint.model.civictrust.scenario import CivicTrust
@@ -17,11 +17,11 @@ from killpoint.sim.mix import AT_ONCE, Cast
 from killpoint.sim.schedule import Call, Inject
 
 CAST = Cast(("n1", "n2", "n3"), ("leader", "follower"))
-VOTED = Crossing("election", "follower", "killpoint", "raft-after-vote")
-LED = Crossing("idle", "leader", "killpoint", "raft-after-commit")
+VOTED = InjectionPoint("election", "follower", "killpoint", "raft-after-vote")
+LED = InjectionPoint("idle", "leader", "killpoint", "raft-after-commit")
 
 
-def rounds(number: int, meanwhile: tuple[Crossing, ...] = (VOTED,), after: tuple[Crossing, ...] = (LED,)) -> list[Inject]:
+def rounds(number: int, meanwhile: tuple[InjectionPoint, ...] = (VOTED,), after: tuple[InjectionPoint, ...] = (LED,)) -> list[Inject]:
     """The faults of a schedule of a system that needs half a second for another leader."""
     random = Random(number)
 
@@ -29,7 +29,7 @@ def rounds(number: int, meanwhile: tuple[Crossing, ...] = (VOTED,), after: tuple
         return [Call(first, "c1", "read")]
 
     every = list(faults.kills() | faults.pauses())
-    made = LeaderChurn(random, CAST, Replacement(0.5, meanwhile, after), (*meanwhile, *after), every, volley, lambda _fault: True)
+    made = LeaderChurn(random, CAST, FailoverMeasurement(0.5, meanwhile, after), (*meanwhile, *after), every, volley, lambda _fault: True)
     actions = [action for turn in range(made.rounds) for action in made.next(turn * made.gap, random)]
     return [action for action in actions if isinstance(action, Inject)]
 
@@ -61,10 +61,10 @@ def test_successive_leaders_are_killed_at_injection_points_and_at_random_times()
 
 
 def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
-    known = replacements(CivicTrust)
+    known = cached_failover(CivicTrust)
     assert known is not None
     assert 0.1 < known.seconds < 1.0
-    assert Crossing("election", "follower", "killpoint", "raft-after-send") in known.meanwhile
+    assert InjectionPoint("election", "follower", "killpoint", "raft-after-send") in known.meanwhile
     assert {crossing.role for crossing in known.after} == {"leader"}
     assert "raft-after-commit" in {crossing.event for crossing in known.after}
 

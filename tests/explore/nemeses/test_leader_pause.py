@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from killpoint import Client, Host, Scenario, faults, operation
-from killpoint.explore.calibration import Crossing
+from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.campaign import search
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
@@ -30,7 +30,7 @@ def rounds(number: int) -> list[tuple[Inject, list[Call]]]:
     def volley(first: float, _gap: float, _random: Random) -> list[Call]:
         return [Call(first, "c1", "write")]
 
-    crossings = (Crossing("", "leader", "killpoint", "counted"), Crossing("", "standby", "killpoint", "asked"))
+    crossings = (InjectionPoint("", "leader", "killpoint", "counted"), InjectionPoint("", "standby", "killpoint", "asked"))
     halts = list(faults.pauses() | faults.partitions())
     made = LeaderPause(random, Cast(("a", "b"), ("leader", "standby")), FAILOVER, crossings, halts, volley, lambda _fault: True)
     actions = [made.next(10.0, random) for _ in range(4)]

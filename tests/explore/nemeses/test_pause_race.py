@@ -6,16 +6,16 @@ from collections import Counter
 from random import Random
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
-from killpoint.explore.calibration import Crossing
-from killpoint.explore.generate import generate, replacements
+from killpoint.explore.calibration import InjectionPoint
+from killpoint.explore.generate import cached_failover, generate
 from killpoint.explore.nemeses.pause_race import PauseRace
 from killpoint.sim.faults import Kill, Partition, Pause
 from killpoint.sim.mix import AT_ONCE, Cast
 from killpoint.sim.schedule import Call, Inject
 
 HOSTS = ("a", "b", "c")
-PREPARED = Crossing("", "", "killpoint", "prepared")
-SENT = Crossing("", "", "message", "send")
+PREPARED = InjectionPoint("", "", "killpoint", "prepared")
+SENT = InjectionPoint("", "", "message", "send")
 
 
 def actions(number: int, kinds: faults.FaultMix) -> list[Call | Inject]:
@@ -90,6 +90,6 @@ def raced(scenario: type[Scenario]) -> int:
 
 
 def test_the_nemesis_needs_several_hosts_without_a_leader() -> None:
-    assert replacements(Peers) is None
+    assert cached_failover(Peers) is None
     assert raced(Peers) > 8
     assert raced(OneHost) == 0

@@ -15,7 +15,7 @@ from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
 from killpoint.explore.shrink import shrink
 from killpoint.explore.shrink.evolve import Population
-from killpoint.explore.shrink.ordering import noisy
+from killpoint.explore.shrink.ordering import has_noise
 from killpoint.properties import Linearizable, Refusal, Specification
 from killpoint.sim.faults import PartialBroadcast
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -161,7 +161,7 @@ def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_
     small = shrink(AcceptDoesNotPromise, next(failures(AcceptDoesNotPromise, 1500))).schedule
     assert [type(action.fault) for action in small.actions if isinstance(action, Inject)] == [PartialBroadcast]
     assert len(small.actions) <= 4
-    assert not noisy(small)
+    assert not has_noise(small)
     assert run(small, Paxos).failure is None
 
 

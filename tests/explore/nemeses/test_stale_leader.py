@@ -8,7 +8,7 @@ import trio
 from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.calibration import Crossing, Replacement
+from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
 from killpoint.explore.generate import Draft, Traits, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
@@ -23,11 +23,11 @@ from killpoint.sim.session import run
 
 HOSTS = ("n1", "n2", "n3")
 CLIENTS = ("c1", "c2", "c3")
-VOTED = Crossing("", "follower", "killpoint", "voted")
+VOTED = InjectionPoint("", "follower", "killpoint", "voted")
 
 
 def plans(kinds, failover=1.0, places=(VOTED,)):
-    cast, replacement = Cast(HOSTS, roles=("leader",)), Replacement(failover, places, ())
+    cast, replacement = Cast(HOSTS, roles=("leader",)), FailoverMeasurement(failover, places, ())
     return [StaleLeader(Random(number), cast, replacement, CLIENTS, list(kinds), lambda _fault: True).plan() for number in range(60)]
 
 

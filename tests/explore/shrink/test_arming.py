@@ -1,7 +1,7 @@
 """Arming a fault late lowers its ordinal without changing the run."""
 
 from killpoint import Boundary, Call, Host, Inject, Scenario, Schedule, operation
-from killpoint.explore.shrink.arming import armed_late
+from killpoint.explore.shrink.arming import arm_late
 from killpoint.sim.faults import Kill, SlowDisk
 from killpoint.sim.session import run
 
@@ -37,7 +37,7 @@ def at_crossing(ordinal):
 def test_a_fault_that_is_armed_late_strikes_at_the_same_crossing():
     for ordinal, left in ((7, 1), (8, 2), (9, 3)):
         early = run(at_crossing(ordinal), Keeping)
-        late = armed_late(early.schedule, Keeping, early.strikes)
+        late = arm_late(early.schedule, Keeping, early.strikes)
         (fault,) = (action for action in late.actions if isinstance(action, Inject))
         assert (fault.boundary.ordinal, 0.3 < fault.at < early.strikes[0].time) == (left, True)
         assert run(late, Keeping).history.operations == early.history.operations
@@ -45,7 +45,7 @@ def test_a_fault_that_is_armed_late_strikes_at_the_same_crossing():
 
 def test_earlier_actions_can_then_be_deleted():
     early = run(at_crossing(8), Keeping)
-    late = armed_late(early.schedule, Keeping, early.strikes)
+    late = arm_late(early.schedule, Keeping, early.strikes)
     rest = run(late.replace(actions=late.actions[2:]), Keeping)
     assert (rest.strikes[0].struck, rest.strikes[0].time) == (True, early.strikes[0].time)
 
@@ -54,11 +54,11 @@ def test_a_fault_that_is_overdue_waits_for_the_next_crossing():
     """Of three faults that are due at one hit, the third fires two hits later, when its count is negative."""
     slow = tuple(Inject(0.0, SlowDisk(target="keeper", seconds=0.001), Boundary("keeper", "disk", 2)) for _ in range(3))
     early = run(Schedule(Keeping.label(), 1, actions=(*slow, *CALLS)), Keeping)
-    late = armed_late(early.schedule, Keeping, early.strikes)
+    late = arm_late(early.schedule, Keeping, early.strikes)
     assert min(action.boundary.ordinal for action in late.actions if isinstance(action, Inject)) == 1
     assert [strike.time for strike in run(late, Keeping).strikes] == [strike.time for strike in early.strikes]
 
 
 def test_a_fault_that_never_struck_stays_as_it_is():
     record = run(at_crossing(90), Keeping)
-    assert armed_late(record.schedule, Keeping, record.strikes) == record.schedule
+    assert arm_late(record.schedule, Keeping, record.strikes) == record.schedule

@@ -12,15 +12,15 @@ from killpoint.explore.catalog import find_scenario, with_faults
 from killpoint.explore.generate import crossings, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.evolve import Population
-from killpoint.explore.shrink.mutations import denoised, other_calls
-from killpoint.explore.shrink.ordering import load, noisy
+from killpoint.explore.shrink.mutations import mutate_without_noise, other_calls
+from killpoint.explore.shrink.ordering import has_noise, load
 from killpoint.explore.shrink.runner import _run_until_recovery
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Noise, Schedule
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.session import run
 
 WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")
@@ -44,7 +44,7 @@ def proposed(schedule, scenario, number=0):
 )
 def test_candidates_can_be_saved_and_read_again(schedule, tmp_path):
     for candidate in proposed(schedule or generate(Rough, 5, 1), Rough):
-        assert list(strangers(candidate, Rough)) == []
+        assert list(find_unknown_names(candidate, Rough)) == []
         (tmp_path / "it.json").write_text(codec.encode(candidate))
         assert codec.read(tmp_path / "it.json").schedule == candidate
 
@@ -76,8 +76,8 @@ def test_candidates_stay_within_the_chosen_faults_and_the_budget():
 
 def test_noise_is_replaced_by_faults_that_do_what_it_did():
     record = run(Schedule("it", 1, (WRITE, READ), noise=Noise(latency=20.0, disk=3.0)), OneServer)
-    candidates = [denoised(record, OneServer, (), Random(number)) for number in range(50)]
-    assert not any(map(noisy, candidates))
+    candidates = [mutate_without_noise(record, OneServer, (), Random(number)) for number in range(50)]
+    assert not any(map(has_noise, candidates))
     assert {"delay", "slow-disk"} <= {action.fault.kind() for one in candidates for action in one.actions if isinstance(action, Inject)}
 
 
@@ -140,7 +140,7 @@ def test_many_calls_give_way_to_one_of_an_operation_that_the_failure_never_calle
     writes = [Call(round(0.1 * value, 1), "c1", "write", {"value": value}) for value in range(1, 11)]
     record = run(Schedule("it", 1, (*writes, Call(2.0, "c1", "read"))), Buffered)
     candidates = [other_calls(record, Buffered, (), Random(number)) for number in range(500)]
-    assert all(list(strangers(candidate, Buffered)) == [] for candidate in candidates)
+    assert all(list(find_unknown_names(candidate, Buffered)) == [] for candidate in candidates)
     smallest = min((candidate for candidate in candidates if run(candidate, Buffered).failure is not None), key=load)
     assert load(smallest) <= 6
     assert "flush" in [action.operation for action in smallest.actions]

@@ -11,24 +11,35 @@ from effort import effort
 from replicated_register import ReplicatedRegister
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
-from killpoint.explore.calibration import Crossing
+from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import runner as trials
 from killpoint.explore.shrink import shrink
-from killpoint.explore.shrink.resample import TRAIN, VOLLEY, Blow, Clues, far_apart, in_situation, losses, named_calls, probe, sketch
+from killpoint.explore.shrink.resample import (
+    TRAIN,
+    VOLLEY,
+    Clues,
+    InjectedFault,
+    draw_spaced_faults,
+    in_situation,
+    named_calls,
+    repeat_decisive_call,
+    resample_schedule,
+    torn_write_candidates,
+)
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import CompromiseKey, FaultMix, Kill, PowerLoss
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.session import run
 
-CROSSING = Crossing("election", "follower", "killpoint", "raft-after-send")
+CROSSING = InjectionPoint("election", "follower", "killpoint", "raft-after-send")
 WHOLE = next(s for number in range(50) if len((s := generate(CivicTrust, 1, number)).actions) > 60 and s.noise)
 CALLS = tuple(action for action in WHOLE.actions if isinstance(action, Call))
-BLOWS = tuple(Blow(action, "n1", (CROSSING,)) for action in WHOLE.actions if isinstance(action, Inject))
+BLOWS = tuple(InjectedFault(action, "n1", (CROSSING,)) for action in WHOLE.actions if isinstance(action, Inject))
 
 
 async def counter(host: Host) -> None:
@@ -51,7 +62,7 @@ async def echo(host: Host) -> None:
         message.reply(message.body)
 
 
-def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), blows: tuple[Blow, ...] = BLOWS) -> Clues:
+def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), blows: tuple[InjectedFault, ...] = BLOWS) -> Clues:
     return Clues(WHOLE.replace(actions=WHOLE.actions[:count]), named, blows, CALLS, 7)
 
 
@@ -61,9 +72,9 @@ def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, named
     told = clues(count, named=named)
     aimed, quiet, sizes = 0, 0, set()
     for number in range(200):
-        drawn = sketch(told, CivicTrust, number)
-        assert drawn == sketch(told, CivicTrust, number)
-        assert list(strangers(drawn, CivicTrust)) == []
+        drawn = resample_schedule(told, CivicTrust, number)
+        assert drawn == resample_schedule(told, CivicTrust, number)
+        assert list(find_unknown_names(drawn, CivicTrust)) == []
         assert [action.at for action in drawn.actions] == sorted(action.at for action in drawn.actions)
         assert drawn.actions[0].at >= 0.0
         aimed += any(isinstance(a, Inject) and a.boundary == Boundary("follower", "raft-after-send", 1, "election") for a in drawn.actions)
@@ -91,14 +102,14 @@ class Locked(Scenario):
 
 def test_spaced_faults_hit_each_program_equally_often() -> None:
     kills = [Inject(0.1 * number, Kill(target=f"n{number % 3 + 1}")) for number in range(70)] + [Inject(8.0, Kill(target="lock"))]
-    blows = tuple(Blow(kill, kill.fault.target, ()) for kill in kills)
+    blows = tuple(InjectedFault(kill, kill.fault.target, ()) for kill in kills)
     named = Call(7.0, "c1", "put", {"key": "x", "value": 3}), Call(9.0, "c1", "get", {"key": "y"})
     told = Clues(Schedule("Locked", seed=1, actions=(*kills, *named)), named, blows, named, 1)
     struck = []
     for number in range(100):
-        drawn = far_apart(told, Locked, number)
-        assert drawn == far_apart(told, Locked, number)
-        assert list(strangers(drawn, Locked)) == []
+        drawn = draw_spaced_faults(told, Locked, number)
+        assert drawn == draw_spaced_faults(told, Locked, number)
+        assert list(find_unknown_names(drawn, Locked)) == []
         faults = [action for action in drawn.actions if isinstance(action, Inject)]
         assert 3 <= len(faults) <= 7
         assert all(later.at - sooner.at >= 0.099 for sooner, later in pairwise(faults))
@@ -113,7 +124,7 @@ def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() ->
     decisive = Call(3.0, "c1", "audit")
     lengths = set()
     for number in range(30):
-        drawn = probe(clues(named=(CALLS[0], decisive)), CivicTrust, number)
+        drawn = repeat_decisive_call(clues(named=(CALLS[0], decisive)), CivicTrust, number)
         train = [action for action in drawn.actions if isinstance(action, Call) and action.operation == "audit"]
         struck = [action for action in drawn.actions if isinstance(action, Inject)]
         assert {call.client for call in train} == set(CivicTrust.client_names())
@@ -132,10 +143,10 @@ def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
     issues = tuple(call for call in CALLS if call.operation == "issue")
     told = clues(named=issues[-3:])
     for number in range(100):
-        drawn = probe(told, CivicTrust, number)
+        drawn = repeat_decisive_call(told, CivicTrust, number)
         calls = tuple(action for action in drawn.actions if isinstance(action, Call) and action.operation == "issue")
-        again = probe(msgspec.structs.replace(told, schedule=drawn, named=calls[-3:]), CivicTrust, number + 1)
-        for schedule in (drawn, again, sketch(clues(), CivicTrust, number)):
+        again = repeat_decisive_call(msgspec.structs.replace(told, schedule=drawn, named=calls[-3:]), CivicTrust, number + 1)
+        for schedule in (drawn, again, resample_schedule(clues(), CivicTrust, number)):
             assert len(documents(schedule)) == len(set(documents(schedule)))
         assert len(documents(again)) >= VOLLEY
 
@@ -158,7 +169,7 @@ class Counting(Scenario):
 
 def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     tried = 0
-    failing = trials.Trials._failing
+    failing = trials.CandidateRunner._failing
 
     def watched(self, schedule, **named):
         nonlocal tried
@@ -167,7 +178,7 @@ def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.Mo
         assert len(values) == len(set(values))
         return failing(self, schedule, **named)
 
-    monkeypatch.setattr(trials.Trials, "_failing", watched)
+    monkeypatch.setattr(trials.CandidateRunner, "_failing", watched)
     for seed in range(effort(1, 10)):
         records = (run(generate(Counting, seed, number), Counting) for number in range(100))
         found = next(record for record in records if record.failure is not None and len(record.schedule.actions) > 60)
@@ -176,14 +187,14 @@ def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.Mo
 
 
 def test_an_aimed_fault_targets_the_role() -> None:
-    blow = Blow(Inject(0.3, PowerLoss(target="n1", keep="all")), "n1", (CROSSING,))
+    blow = InjectedFault(Inject(0.3, PowerLoss(target="n1", keep="all")), "n1", (CROSSING,))
     there = Boundary("follower", "raft-after-send", 1, "election")
     assert in_situation(blow, CROSSING) == Inject(0.3, PowerLoss(target="follower", keep="all"), there)
-    alone = in_situation(blow, Crossing("", "", "message", "send"))
+    alone = in_situation(blow, InjectionPoint("", "", "message", "send"))
     assert alone == Inject(0.3, PowerLoss(target="n1", keep="all"), Boundary("n1", "send"))
-    theft = in_situation(Blow(Inject(0.3, CompromiseKey(issuer="court")), "n1", ()), CROSSING)
+    theft = in_situation(InjectedFault(Inject(0.3, CompromiseKey(issuer="court")), "n1", ()), CROSSING)
     assert theft.fault == CompromiseKey(issuer="court")
-    twice = Clues(WHOLE, (), (blow, blow, Blow(Inject(0.4, Kill(target="n1")), "n1", (CROSSING,))), (), 1)
+    twice = Clues(WHOLE, (), (blow, blow, InjectedFault(Inject(0.4, Kill(target="n1")), "n1", (CROSSING,))), (), 1)
     assert [type(action.fault) for action in twice.situations()] == [Kill, PowerLoss]
 
 
@@ -215,21 +226,21 @@ def test_a_scenario_without_faults_can_be_resampled() -> None:
     for named in ((), calls[:2]):
         told = Clues(plain, named, (), calls, 1)
         for number in range(100):
-            drawn = sketch(told, NoFaults, number)
+            drawn = resample_schedule(told, NoFaults, number)
             assert all(isinstance(action, Call) for action in drawn.actions)
             assert drawn.noise == Noise()
 
 
 def test_a_torn_write_is_drawn_without_the_surrounding_crashes() -> None:
     calls = tuple(Call(0.3 * place, "c1", "write", {"value": place}) for place in range(1, 9))
-    idle = Blow(Inject(2.0, PowerLoss(target="n1")), "n1", ())
-    torn = Blow(Inject(1.25, PowerLoss(target=ANY, keep="subset:7")), "n1", (), idle=False)
+    idle = InjectedFault(Inject(2.0, PowerLoss(target="n1")), "n1", ())
+    torn = InjectedFault(Inject(1.25, PowerLoss(target=ANY, keep="subset:7")), "n1", (), idle=False)
     schedule = Schedule("it", 1, (*calls[:4], torn.action, *calls[4:6], idle.action, *calls[6:]), noise=Noise(disk=3.0))
-    found = list(losses(Clues(schedule, (), (torn, idle), calls, 1)))
+    found = list(torn_write_candidates(Clues(schedule, (), (torn, idle), calls, 1)))
     assert len(found) < 100
     for drawn in found:
         assert not drawn.noise
         (loss,) = (action for action in drawn.actions if isinstance(action, Inject) and isinstance(action.fault, PowerLoss))
         assert loss.boundary in [Boundary("n1", "disk:unsynced", ordinal) for ordinal in range(1, 5)]
         assert [call.arguments["value"] for call in drawn.actions if isinstance(call, Call)] == [1, 2, 3, 4, 5, 6]
-    assert list(losses(Clues(schedule, (), (idle,), calls, 1))) == []
+    assert list(torn_write_candidates(Clues(schedule, (), (idle,), calls, 1))) == []

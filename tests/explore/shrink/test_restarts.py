@@ -8,7 +8,7 @@ import trio
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.shrink.evolve import Population
-from killpoint.explore.shrink.ordering import READABLE, noisy
+from killpoint.explore.shrink.ordering import READABLE, has_noise
 from killpoint.explore.shrink.restarts import quick_failovers
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.faults import Kill, Pause
@@ -95,7 +95,7 @@ def test_quick_failovers_are_readable_and_keep_the_calls_that_the_evidence_names
         candidate = quick_failovers(failure, Gateways, (), Random(number))
         calls = [action for action in candidate.actions if isinstance(action, Call)]
         assert len(candidate.actions) == READABLE
-        assert not noisy(candidate)
+        assert not has_noise(candidate)
         assert restarts_only(candidate)
         assert sorted(call.arguments["value"] for call in calls if call.arguments) == [1, 2]
         assert calls[0].client not in {call.client for call in calls[1:]}

@@ -11,13 +11,13 @@ import trio
 from explore_scenarios import Forgetful, OneServer, Rough
 
 from killpoint import Client, Host, faults, operation
-from killpoint.explore.calibration import Crossing
+from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import Shrunk, shrink
-from killpoint.explore.shrink.denoise import faults_for, other_moments, other_times, slow_parts, slowed, troubled
+from killpoint.explore.shrink.denoise import add_slow_component, disturb_calls, faults_for, shift_all_actions, shift_one_action, slow_parts
 from killpoint.explore.shrink.idle_actions import without_idle
 from killpoint.explore.shrink.ordering import load, size
-from killpoint.explore.shrink.resample_tail import ending
+from killpoint.explore.shrink.resample_tail import draw_tail
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
 from killpoint.sim.fault import ANY
@@ -26,7 +26,7 @@ from killpoint.sim.host import Message
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.session import run
 
 WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")
@@ -154,19 +154,19 @@ def test_replacement_faults_match_the_strength_of_the_noise() -> None:
     assert len(added) == len(told)
     assert {type(action.fault) for action in added} == {Delay, SlowDisk}
     assert {action.fault.seconds for action in added if isinstance(action.fault, Delay)} == {0.02, 0.06, 0.2}
-    for form in (*told, *other_times(NOISY), other_moments(NOISY, 3), slowed(NOISY, NOISY, OneServer, 1)):
+    for form in (*told, *shift_one_action(NOISY), shift_all_actions(NOISY, 3), add_slow_component(NOISY, NOISY, OneServer, 1)):
         assert not form.noise
         assert not form.overrides
         assert [call.operation for call in form.actions if isinstance(call, Call)] == ["write", "read"]
-        assert list(strangers(form, OneServer)) == []
+        assert list(find_unknown_names(form, OneServer)) == []
     only_tasks = NOISY.replace(noise=Noise(tasks=0.5), overrides=())
-    assert slowed(NOISY, only_tasks, OneServer, 1).actions == NOISY.actions
+    assert add_slow_component(NOISY, only_tasks, OneServer, 1).actions == NOISY.actions
 
 
 def test_noise_becomes_message_loss_or_crashes_around_calls() -> None:
-    place = Crossing("", "", "killpoint", "before-answer")
-    told = [troubled(NOISY, Rough, (place,), number) for number in range(60)]
-    assert told == [troubled(NOISY, Rough, (place,), number) for number in range(60)]
+    place = InjectionPoint("", "", "killpoint", "before-answer")
+    told = [disturb_calls(NOISY, Rough, (place,), number) for number in range(60)]
+    assert told == [disturb_calls(NOISY, Rough, (place,), number) for number in range(60)]
     faults = [action for form in told for action in form.actions if isinstance(action, Inject)]
     assert {Delay, Kill, Loss} <= {type(action.fault) for action in faults}
     assert "before-answer" in {action.boundary.event for action in faults if action.boundary is not None}
@@ -174,8 +174,8 @@ def test_noise_becomes_message_loss_or_crashes_around_calls() -> None:
         assert not form.noise
         assert not form.overrides
         assert [call.operation for call in form.actions if isinstance(call, Call)] == ["write", "read"]
-        assert list(strangers(form, Rough)) == []
-    nobody_calls = troubled(NOISY.replace(actions=()), Rough, (), 1)
+        assert list(find_unknown_names(form, Rough)) == []
+    nobody_calls = disturb_calls(NOISY.replace(actions=()), Rough, (), 1)
     assert nobody_calls.actions, "without calls it is the faults alone"
 
 
@@ -199,10 +199,10 @@ def test_a_tail_resample_keeps_the_gaps_and_injection_times() -> None:
     assert strike.time > 0.4
     struck = 0
     for number in range(60):
-        drawn = ending(record, number)
-        assert drawn == ending(record, number)
+        drawn = draw_tail(record, number)
+        assert drawn == draw_tail(record, number)
         assert len(drawn.actions) < len(record.schedule.actions)
-        assert list(strangers(drawn, Forgetful)) == []
+        assert list(find_unknown_names(drawn, Forgetful)) == []
         kill = next((action for action in drawn.actions if isinstance(action, Inject) and action.boundary is None), None)
         last = drawn.actions[-1]
         struck += kill is not None and last.at - kill.at == pytest.approx(reads[-1].at - strike.time, abs=0.0002)
@@ -213,7 +213,7 @@ def test_tail_resamples_are_valid_schedules() -> None:
     for number in range(3):
         record = run(generate(Rough, 5, number), Rough)
         for which in range(30):
-            assert list(strangers(ending(record, which), Rough)) == []
+            assert list(find_unknown_names(draw_tail(record, which), Rough)) == []
 
 
 # -- the order ----------------------------------------------------------------------------------------

@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 from killpoint.explore.generate import generate
-from killpoint.explore.shrink.simplify import lulls, pinned, renumbered, simpler_actions, variant, without_life
+from killpoint.explore.shrink.simplify import (
+    arm_at_injection,
+    gaps_between_events,
+    renumber_unique,
+    simpler_actions,
+    variant,
+    without_crash,
+)
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk
 from killpoint.sim.record import Strike
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
-from killpoint.sim.schedule_validation import strangers
+from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.trace import TraceEvent
 
 
 def test_a_pinned_fault_waits_for_the_next_crossing_and_any_host_has_a_name() -> None:
     strike = Strike(0, "kill", "struck", 1.25, 70, "idle", ("n2",))
     waiting = Inject(0.5, Kill(target=ANY, duration=1.0), Boundary(ANY, "send", 7, "idle"))
-    assert pinned(waiting, strike) == Inject(1.25, Kill(target="n2", duration=1.0), Boundary("n2", "send", 1, "idle"))
+    assert arm_at_injection(waiting, strike) == Inject(1.25, Kill(target="n2", duration=1.0), Boundary("n2", "send", 1, "idle"))
     aside = Inject(0.5, Kill(target="leader"), Boundary(ANY, "send", 7))
-    assert pinned(aside, strike) == Inject(1.25, Kill(target="leader"), Boundary(ANY, "send"))
+    assert arm_at_injection(aside, strike) == Inject(1.25, Kill(target="leader"), Boundary(ANY, "send"))
     plain = Inject(0.5, Kill(target="n1"))
-    assert pinned(plain, strike) is plain
-    assert pinned(waiting, None) is waiting
+    assert arm_at_injection(plain, strike) is plain
+    assert arm_at_injection(waiting, None) is waiting
 
 
 def test_simplification_makes_progress_and_terminates() -> None:
@@ -45,19 +52,19 @@ def test_variants_keep_the_actions_and_draw_other_seeds() -> None:
     assert len({each.seed for each in variants}) == 30
     assert {len(each.actions) for each in variants} == {len(schedule.actions)}
     assert len({tuple(each.settings.items()) for each in variants}) > 3
-    assert all(list(strangers(each, CivicTrust)) == [] for each in variants)
+    assert all(list(find_unknown_names(each, CivicTrust)) == [] for each in variants)
 
 
 def test_lulls_lie_between_two_events_of_a_host() -> None:
     happened = [("n1", 0.1), ("n1", 0.3), ("n2", 0.35), ("n1", 0.3001), ("n1", 0.5), ("n1", 0.9)]
     trace = [TraceEvent(index, time, "deliver", host, None, {}) for index, (host, time) in enumerate(happened)]
-    assert [*lulls(trace, "n1", 0.2)] == [0.4001, 0.7]
+    assert [*gaps_between_events(trace, "n1", 0.2)] == [0.4001, 0.7]
 
 
 def test_unique_arguments_are_counted_from_one() -> None:
     calls = (Call(0.1, "c1", "issue", {"document": 17, "issuer": "court"}), Call(0.2, "c1", "lookup", {"document": 17}))
     schedule = Schedule("civictrust", seed=1, actions=(*calls, Call(0.3, "c2", "issue", {"document": 4, "issuer": "court"})))
-    first, lookup, second = renumbered(schedule, CivicTrust).actions
+    first, lookup, second = renumber_unique(schedule, CivicTrust).actions
     assert isinstance(first, Call)
     assert isinstance(second, Call)
     assert (first.arguments, second.arguments) == ({"document": 1, "issuer": "court"}, {"document": 2, "issuer": "court"})
@@ -72,11 +79,11 @@ def test_deleting_a_crash_renumbers_the_noise_of_later_incarnations() -> None:
     )
     schedule = Schedule("civictrust", seed=1, actions=actions, overrides=noise)
     strikes = [Strike(place, "kill", "struck", 0.1, place, hosts=(host,)) for place, host in enumerate(["n1", "n2", "n1"])]
-    fewer = without_life(schedule, 2, strikes)
+    fewer = without_crash(schedule, 2, strikes)
     assert fewer.actions == (*actions[:2], actions[3])
     assert [getattr(one, "incarnation", None) for one in fewer.overrides] == [1, 2, 2, 2, 2, None]
-    assert [getattr(one, "incarnation", None) for one in without_life(schedule, 0, strikes).overrides] == [1, 1, 2, 2, 2, None]
-    assert without_life(schedule, 3, strikes) is schedule
+    assert [getattr(one, "incarnation", None) for one in without_crash(schedule, 0, strikes).overrides] == [1, 1, 2, 2, 2, None]
+    assert without_crash(schedule, 3, strikes) is schedule
 
 
 def test_faults_get_round_numbers() -> None:

@@ -5,7 +5,7 @@ from civictrust_machine import CivicTrustMachine
 from hypothesis import Phase, settings
 
 from killpoint import PropertyFailedError
-from killpoint.explore.options import Options, use
+from killpoint.explore.options import ExploreOptions, use
 
 
 class Correct(CivicTrustMachine):
@@ -28,6 +28,6 @@ FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromis
 def test_each_kind_of_fault_finds_a_planted_bug_by_itself(rule, mutant, violated, tmp_path):
     planted = type("Planted", (CivicTrustMachine,), {"mutant": mutant} | {name: None for name in FAULT_RULES if name != rule})
     planted.TestCase.settings = settings(max_examples=150, phases=[Phase.generate], database=None)
-    with use(Options(seed=1, folder=tmp_path)), pytest.raises(PropertyFailedError, match=f"^{violated} fails") as caught:
+    with use(ExploreOptions(seed=1, folder=tmp_path)), pytest.raises(PropertyFailedError, match=f"^{violated} fails") as caught:
         planted.TestCase("runTest").runTest()
     assert f"state.{rule}(" in str(caught.value)

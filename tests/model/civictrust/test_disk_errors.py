@@ -10,7 +10,7 @@ import trio.testing
 
 from killpoint import Call, Inject, Noise, Schedule
 from killpoint.model.civictrust.copies import Copies
-from killpoint.model.civictrust.disk_errors import disk_trouble
+from killpoint.model.civictrust.disk_errors import describe_disk_error
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Observe
 from killpoint.sim.faults import Kill
@@ -51,9 +51,9 @@ def test_a_node_that_cannot_read_its_disk_waits_until_it_can():
 
 def test_only_temporary_disk_errors_are_handled():
     full, missing = OSError(errno.ENOSPC, "No space left on device"), FileNotFoundError(errno.ENOENT, "No such file")
-    assert disk_trouble(ExceptionGroup("", [ExceptionGroup("", [full])])) == str(full)
-    assert disk_trouble(missing) is None
-    assert disk_trouble(ExceptionGroup("", [full, missing])) is None
+    assert describe_disk_error(ExceptionGroup("", [ExceptionGroup("", [full])])) == str(full)
+    assert describe_disk_error(missing) is None
+    assert describe_disk_error(ExceptionGroup("", [full, missing])) is None
 
 
 def test_a_node_that_refuses_a_document_does_not_count_as_having_it():

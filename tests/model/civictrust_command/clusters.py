@@ -90,7 +90,7 @@ class RealCluster:
 
     def process(self, name: str) -> int | None:
         """The id of a process, if it runs."""
-        return background.holder(self.folder / name / "lock")
+        return background.find_lock_holder(self.folder / name / "lock")
 
     def kill(self, name: str) -> None:
         """Kill a process without a clean shutdown."""

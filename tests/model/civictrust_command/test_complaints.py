@@ -9,7 +9,7 @@ import pytest
 
 from killpoint.model.civictrust.command import cluster
 from killpoint.model.civictrust.command.cluster import Client
-from killpoint.model.civictrust.command.errors import NobodyKnowsError
+from killpoint.model.civictrust.command.errors import UnknownOutcomeError
 from killpoint.model.civictrust.command.installation import CLUSTER, Cluster, write
 from killpoint.real.service.client import NoAnswerError
 
@@ -52,7 +52,7 @@ def complaint(monkeypatch, tmp_path):
         monkeypatch.setattr(cluster, "sleep", clock.sleep)
         monkeypatch.setattr(Client, "_connection", lambda *_: nullcontext(node))
         write(tmp_path / CLUSTER, Cluster("town", {"n1": "127.0.0.1:1"}, "127.0.0.1:2", "", "", {}))
-        with pytest.raises(NobodyKnowsError) as caught:
+        with pytest.raises(UnknownOutcomeError) as caught:
             Client(Namespace(cluster=tmp_path, key=None, timeout=5.0)).ask(("issue",))
         return str(caught.value)
 

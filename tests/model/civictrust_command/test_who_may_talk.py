@@ -10,7 +10,7 @@ from clusters import cluster, until
 
 from killpoint.model.civictrust.command.installation import CLUSTER, OPERATOR, Cluster, Operator, parse_address, read
 from killpoint.real.service.auth import Signer, member_proof, new_secret
-from killpoint.real.service.client import Connection, RefusedError, UnreachableError
+from killpoint.real.service.client import RefusedError, ServiceConnection, UnreachableError
 from killpoint.real.service.protocol import REFUSED, Answer, Ask, Greeting, Introduction
 from killpoint.real.service.wire import GREETING, LONGEST, REQUEST, Frames, decode, encode, frame
 
@@ -113,20 +113,26 @@ def test_a_signed_request_cannot_be_changed(alone, told, signer):
 
 def test_changes_need_a_signature_of_an_operator_and_reads_need_none(told, signer):
     address = parse_address(told.nodes["n1"])
-    with Connection(address, told.name) as anybody:
+    with ServiceConnection(address, told.name) as anybody:
         assert anybody.ask(("state-hash",), timeout=5)
         with pytest.raises(RefusedError, match="takes an operator's signature"):
             anybody.ask(ISSUE, timeout=5)
-    with Connection(address, told.name, Signer("mallory", new_secret())) as mallory, pytest.raises(RefusedError, match="is no operator"):
+    with (
+        ServiceConnection(address, told.name, Signer("mallory", new_secret())) as mallory,
+        pytest.raises(RefusedError, match="is no operator"),
+    ):
         mallory.ask(ISSUE, timeout=5)
-    with Connection(address, told.name, Signer(signer.name, new_secret())) as mallory, pytest.raises(RefusedError, match="not made for"):
+    with (
+        ServiceConnection(address, told.name, Signer(signer.name, new_secret())) as mallory,
+        pytest.raises(RefusedError, match="not made for"),
+    ):
         mallory.ask(ISSUE, timeout=5)
 
 
 @pytest.mark.parametrize("body", [("append", "x", ("revoke", "registry")), ("store", b"x"), ("no such thing",), "status", None])
 def test_clients_may_not_send_node_to_node_requests(told, signer, body):
     refused = pytest.raises(RefusedError, match="only members may make it")
-    with Connection(parse_address(told.nodes["n1"]), told.name, signer) as connection, refused:
+    with ServiceConnection(parse_address(told.nodes["n1"]), told.name, signer) as connection, refused:
         connection.ask(body, timeout=5)
 
 
@@ -155,4 +161,4 @@ def test_garbage_ends_its_connection_and_nothing_else(alone, told, data):
 
 def test_a_client_notices_that_it_has_reached_another_cluster(told):
     with pytest.raises(UnreachableError, match=f"cluster {told.name} listens at .* not elsewhere"):
-        Connection(parse_address(told.nodes["n1"]), "elsewhere")
+        ServiceConnection(parse_address(told.nodes["n1"]), "elsewhere")

@@ -9,7 +9,7 @@ from random import Random
 from msgspec.structs import replace
 
 from killpoint.model.raft import Config, HardState, MembershipError, Raft, Role, Saved, Snapshot
-from killpoint.model.raft.membership import changed_members
+from killpoint.model.raft.membership import apply_member_change
 from killpoint.model.raft.storage import decode_value, encode_value
 from killpoint.properties.history import Observe
 from killpoint.properties.raft import ElectionSafety, LeaderCompleteness, LogMatching, StateMachineSafety
@@ -239,7 +239,7 @@ class Network:
         """Add or remove some host; one that is added has caught up."""
         raft, other = self.rafts[name], self.random.choice(self.names)
         try:
-            members = changed_members(raft.members, *((None, other) if other in raft.members else (other, None)))
+            members = apply_member_change(raft.members, *((None, other) if other in raft.members else (other, None)))
         except MembershipError:
             return
         if other not in raft.members and not raft.has_caught_up(other):

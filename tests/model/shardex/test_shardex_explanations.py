@@ -10,7 +10,7 @@ from killpoint.model.shardex.invariants import (
     RefusedStaysAway,
     RemovedStaysAway,
     WholeTransactions,
-    vector_of,
+    make_posting_vector,
 )
 from killpoint.properties.history import Complete, Incident, Invoke, Observe, Outcome
 from killpoint.properties.verdict import Status, verdict_of
@@ -35,7 +35,7 @@ def judged(prop, *lines):
 
 
 def cosine(probe, posting):
-    return sum(one * other for one, other in zip(vector_of(probe, 0), vector_of(*posting), strict=True))
+    return sum(one * other for one, other in zip(make_posting_vector(probe, 0), make_posting_vector(*posting), strict=True))
 
 
 def search(probe, *postings):

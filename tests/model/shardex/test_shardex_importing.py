@@ -11,7 +11,7 @@ import zstandard
 
 from killpoint.model.shardex import InputError
 from killpoint.model.shardex.importing import document_id, read_postings, read_vectors
-from killpoint.model.shardex.postings import document_of
+from killpoint.model.shardex.postings import join_document_id
 
 TABLE = np.array([[3, 4, 0], [0, 5, 12], [1, 0, 0]], float)
 UNITS = TABLE / np.linalg.norm(TABLE, axis=1)[:, None]
@@ -44,7 +44,7 @@ def test_json_lines_as_people_save_them(tmp_path, data):
     rows = read_postings(path, None)
     assert rows.names.tolist() == ["doc-0", "doc-1", "doc-2"]
     assert np.allclose(rows.vectors, UNITS, atol=1e-6)
-    assert document_of(rows.documents[1]) == document_id("doc-1")
+    assert join_document_id(rows.documents[1]) == document_id("doc-1")
 
 
 def test_lines_that_are_vectors_only(tmp_path):
@@ -97,7 +97,7 @@ def test_numpy_tables_with_ids(tmp_path):
     np.savez(tmp_path / "v.npz", embeddings=TABLE, ids=np.array(["a", "7", "b"]))
     rows = read_postings(tmp_path / "v.npz", None)
     assert rows.names.tolist() == ["a", "7", "b"]
-    assert document_of(rows.documents[1]) == 7
+    assert join_document_id(rows.documents[1]) == 7
 
 
 def test_numpy_files_that_hold_something_else(tmp_path):

@@ -8,7 +8,7 @@ import trio
 from killpoint.model.statehouse.engine import Engine, RecordKey, Settings
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 SETTINGS = Settings(data_dir="/data", snapshot_interval=3)
@@ -44,7 +44,7 @@ def _crash(engine, settings, operation, keep, later, commits):
     def strike():
         world.kill(machine, keep=keep)
 
-    machine.arm(Armed(0, "disk", None, "", operation, strike))
+    machine.arm(ArmedFault(0, "disk", None, "", operation, strike))
     try:
         world.boot()
         world.advance(1)
@@ -52,7 +52,7 @@ def _crash(engine, settings, operation, keep, later, commits):
             return False
         answered = machine.observed.get("answered", 0)
         machine.program = _looking(engine, settings, answered)
-        machine.arm(Armed(1, "disk", None, "", later, strike))
+        machine.arm(ArmedFault(1, "disk", None, "", later, strike))
         world.restart(machine)
         world.advance(1)
         world.restart(machine)

@@ -12,8 +12,8 @@ from killpoint.model.statehouse.engine import DirectoryError, Engine, RecordKey,
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.statehouse.storage_sqlite import SqliteStorage
 from killpoint.model.wal import SegmentedLog
-from killpoint.sim.disk.errors import DiskTrouble
-from killpoint.sim.targeting import Armed
+from killpoint.sim.disk.errors import DiskEffect
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 KINDS = ["log", "sqlite"]
@@ -68,7 +68,7 @@ class BlockedMend(SegmentedLog):
 
     def sync(self):
         for fails in ("write", "fsync"):
-            HOSTS[-1].disk.add(DiskTrouble(fails=fails))
+            HOSTS[-1].disk.add(DiskEffect(fails=fails))
         super().sync()
 
 
@@ -89,7 +89,7 @@ async def state(engine):
 @pytest.mark.parametrize("storage", KINDS)
 def test_a_commit_that_cannot_be_written_changes_nothing_and_can_be_repeated(host_of, storage, fails):
     host = host_of(storage=storage)
-    trouble = DiskTrouble(fails=fails)
+    trouble = DiskEffect(fails=fails)
 
     async def program(engine):
         await commit(engine, 1)
@@ -125,7 +125,7 @@ def test_a_commit_whose_sync_failed_has_an_unknown_outcome(host_of):
 
     assert host.run(program) == 0
     for fails in ("write", "fsync"):
-        host.disk.remove(DiskTrouble(fails=fails))
+        host.disk.remove(DiskEffect(fails=fails))
     host.engine = Engine
     assert host.run(state, first=False) == 1
 
@@ -137,7 +137,7 @@ class SyncsAgain(SegmentedLog):
         try:
             self._files.sync(self._segments[-1].path.name)
         except OSError:
-            HOSTS[-1].disk.remove(DiskTrouble(fails="fsync"))
+            HOSTS[-1].disk.remove(DiskEffect(fails="fsync"))
         super().sync()
 
 
@@ -146,7 +146,7 @@ def test_a_failed_fsync_that_is_repeated_loses_the_commit(host_of):
 
     async def program(engine):
         await commit(engine, 1)
-        host.disk.add(DiskTrouble(fails="fsync"))
+        host.disk.add(DiskEffect(fails="fsync"))
         return await commit(engine, 2)
 
     assert host.run(program) == 2
@@ -160,7 +160,7 @@ def test_a_failed_fsync_that_is_repeated_loses_the_commit(host_of):
 @pytest.mark.parametrize("storage", KINDS)
 def test_a_full_disk_is_named_at_the_start(host_of, storage):
     host = host_of(storage=storage)
-    host.disk.add(DiskTrouble(fails="full"))
+    host.disk.add(DiskEffect(fails="full"))
 
     async def main(_):
         with pytest.raises(DirectoryError, match=r"/data.*free some space") as caught:
@@ -176,7 +176,7 @@ def test_a_full_disk_is_named_at_the_start(host_of, storage):
 
 def test_a_snapshot_that_cannot_be_written_is_tried_again_and_harms_nothing(host_of):
     host = host_of()
-    trouble = DiskTrouble(fails="full")
+    trouble = DiskEffect(fails="full")
 
     async def program(engine):
         inner = engine._snapshots.write
@@ -206,7 +206,7 @@ def test_a_snapshot_that_cannot_be_written_is_tried_again_and_harms_nothing(host
 def compact_twice(host, fails_at, dies_at):
     """Compact with fsyncs failing from one operation on, then lose power during another compaction.  Return whether both faults occurred.
     """
-    trouble, machine, reached = DiskTrouble(fails="fsync"), host.world.machines["db"], []
+    trouble, machine, reached = DiskEffect(fails="fsync"), host.world.machines["db"], []
 
     def fail():
         reached.append("failed")
@@ -220,7 +220,7 @@ def compact_twice(host, fails_at, dies_at):
     async def program(engine):
         for number in range(1, 4):
             await commit(engine, number)
-        machine.arm(failing := Armed(0, "disk", None, "", fails_at, fail))
+        machine.arm(failing := ArmedFault(0, "disk", None, "", fails_at, fail))
         with suppress(OSError):
             await engine.snapshot()
         machine.disarm(failing)
@@ -228,7 +228,7 @@ def compact_twice(host, fails_at, dies_at):
             host.disk.remove(trouble)
         for number in range(4, 6):
             await commit(engine, number)
-        machine.arm(Armed(1, "disk", None, "", dies_at, die))
+        machine.arm(ArmedFault(1, "disk", None, "", dies_at, die))
         await engine.snapshot()
         return 5
 
@@ -268,7 +268,7 @@ def test_a_compaction_that_was_killed_costs_nothing_when_power_is_lost_after_the
                 if number in (3, 6):
                     await engine.snapshot()
             host.result = "killed"
-            machine.arm(Armed(0, "disk", None, "", operation, lambda: host.world.kill(machine)))
+            machine.arm(ArmedFault(0, "disk", None, "", operation, lambda: host.world.kill(machine)))
             await engine.snapshot()
             return "ended"
 
@@ -297,7 +297,7 @@ def fill_up_everywhere(host_of, engine, storage):
     failed = 0
     for operation in range(1, 100):
         host = host_of(engine, storage=storage)
-        trouble = DiskTrouble(fails="full")
+        trouble = DiskEffect(fails="full")
 
         async def program(engine, host=host, trouble=trouble, operation=operation):
             for number in range(1, BEFORE + 1):
@@ -307,7 +307,7 @@ def fill_up_everywhere(host_of, engine, storage):
             def strike():
                 struck.append(host.disk.add(trouble))
 
-            machine.arm(Armed(0, "disk", None, "", operation, strike))
+            machine.arm(ArmedFault(0, "disk", None, "", operation, strike))
             try:
                 outcome = await commit(engine, BEFORE + 1)
             except UnknownOutcomeError:
@@ -360,7 +360,7 @@ def kill_everywhere(host_of, engine, storage):
         async def program(engine, host=host, machine=machine, operation=operation):
             await commit(engine, 1)
             host.result = "killed"
-            machine.arm(Armed(0, "disk", None, "", operation, lambda: host.world.kill(machine)))
+            machine.arm(ArmedFault(0, "disk", None, "", operation, lambda: host.world.kill(machine)))
             return await commit(engine, 2)
 
         if host.run(program) == 2:

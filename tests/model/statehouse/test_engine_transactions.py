@@ -22,7 +22,7 @@ from killpoint.model.statehouse.engine import (
     StorageError,
     Unknown,
 )
-from killpoint.model.statehouse.records import InvalidValueError, Records, encode_value, state_of
+from killpoint.model.statehouse.records import InvalidValueError, Records, decode_cell, encode_value
 from killpoint.model.statehouse.snapshots import decode_snapshot, encode_snapshot
 
 KEY = RecordKey("", "agent", "key")
@@ -209,7 +209,7 @@ def test_any_json_object_comes_back_under_any_name_also_from_a_snapshot(value, n
     for transaction in records.number([("id", {RecordKey(*name): encode_value(value)})]):
         records.apply(transaction)
     again = decode_snapshot(encode_snapshot(records, 0, 1), 1)
-    assert state_of(again.cell(RecordKey(*name))) == State(value, 1, 1, True)
+    assert decode_cell(again.cell(RecordKey(*name))) == State(value, 1, 1, True)
 
 
 class Counting(Engine):

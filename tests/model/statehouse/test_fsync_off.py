@@ -14,8 +14,8 @@ from killpoint.model.statehouse.records import Operation, Transaction
 from killpoint.model.statehouse.scenario import FsyncOff
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.wal.segment import FIRST_FRAME
-from killpoint.sim.disk.errors import DiskTrouble
-from killpoint.sim.targeting import Armed
+from killpoint.sim.disk.errors import DiskEffect
+from killpoint.sim.targeting import ArmedFault
 
 ARCHIVED = 3
 SMALL = planted(segment_size=4096)
@@ -43,7 +43,7 @@ def test_power_may_be_lost_again_while_the_daemon_starts(keep):
             host.run(archive)
             host.world.kill(machine, keep="none")
             host.program = state
-            machine.arm(armed := Armed(0, "disk", None, "", operation, strike))
+            machine.arm(armed := ArmedFault(0, "disk", None, "", operation, strike))
             host.world.restart(machine)
             host.world.advance(1)
             if not struck:
@@ -61,9 +61,9 @@ def test_power_may_be_lost_again_while_the_daemon_starts(keep):
 def test_power_may_be_lost_while_the_log_recovers_from_an_error(keep):
     for operation in range(1, 100):
         host = Host(SMALL, fsync_on_commit=False, snapshot_interval=0)
-        machine, trouble = host.world.machines["db"], DiskTrouble(fails="write")
+        machine, trouble = host.world.machines["db"], DiskEffect(fails="write")
 
-        armed = Armed(0, "disk", None, "", operation, partial(host.world.kill, machine, keep=keep))
+        armed = ArmedFault(0, "disk", None, "", operation, partial(host.world.kill, machine, keep=keep))
 
         async def program(engine, host=host, machine=machine, trouble=trouble, armed=armed):
             await archive(engine)

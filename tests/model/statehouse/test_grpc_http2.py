@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from killpoint.model.statehouse.grpc_http2 import PREFACE, Away, Data, Fields, Http2, Reset, fields_block
+from killpoint.model.statehouse.grpc_http2 import PREFACE, Data, Fields, GoAway, Http2, Reset, encode_header_block
 
 REQUEST = [(b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/a"), (b":authority", b"x"), (b"content-type", b"application/grpc")]
-ANSWER = fields_block([(b":status", b"200"), (b"content-type", b"application/grpc")])
-DONE = fields_block([(b"grpc-status", b"0"), (b"grpc-message", b"x" * 300)])
+ANSWER = encode_header_block([(b":status", b"200"), (b"content-type", b"application/grpc")])
+DONE = encode_header_block([(b"grpc-status", b"0"), (b"grpc-message", b"x" * 300)])
 
 
 def take(side: Http2) -> bytes:
@@ -76,7 +76,7 @@ def test_calls_of_the_library_are_served_and_large_bodies_wait_for_room_both_way
 def test_calls_are_made_to_the_library() -> None:
     ours, theirs = Http2(client=True), library(client=False)
     for _ in range(3):
-        stream = ours.request(fields_block(REQUEST), b"question" * 20_000)
+        stream = ours.request(encode_header_block(REQUEST), b"question" * 20_000)
         _, told = settle(ours, theirs)
         assert body(told) == b"question" * 20_000
         theirs.send_headers(stream, [(b":status", b"200"), (b"content-type", b"application/grpc")])
@@ -135,7 +135,7 @@ def server() -> Http2:
     return begun
 
 
-BLOCK = fields_block(REQUEST)
+BLOCK = encode_header_block(REQUEST)
 
 BROKEN = {
     "no HTTP/2 at all": (b"GET / HTTP/1.1\r\n", "did not send HTTP/2"),
@@ -196,7 +196,7 @@ def test_after_goaway_open_streams_finish_and_new_ones_are_ignored() -> None:
     assert ours.receive(frame(0, 1, 1, b"x")) == [Data(1, b"x", ended=True)]
     client = Http2(client=True)
     (away,) = client.receive(frame(4, 0, 0) + take(ours))
-    assert isinstance(away, Away)
+    assert isinstance(away, GoAway)
     assert away.last == 1
 
 

@@ -11,8 +11,8 @@ from killpoint.model.statehouse.old_log import BLOCK, OldLog
 from killpoint.model.statehouse.records import Operation, Transaction
 from killpoint.model.statehouse.storage import DamageError
 from killpoint.model.statehouse.storage_log import EventLog
-from killpoint.model.wal.ordinary import replace_ordinary, sync_directory
-from killpoint.sim.targeting import Armed
+from killpoint.model.wal.ordinary import replace_file_atomically, sync_directory
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 LOG = bytes.fromhex(
@@ -38,8 +38,8 @@ def event(number):
 def make(directory):
     """Create such a directory, durably."""
     (directory / "history").mkdir(parents=True)
-    replace_ordinary(directory / "history" / "0000000000000001-0000000000000003.events", ARCHIVE)
-    replace_ordinary(directory / "events.wal", LOG.ljust(BLOCK, b"\0"))
+    replace_file_atomically(directory / "history" / "0000000000000001-0000000000000003.events", ARCHIVE)
+    replace_file_atomically(directory / "events.wal", LOG.ljust(BLOCK, b"\0"))
     sync_directory(directory.parent)
 
 
@@ -67,7 +67,7 @@ def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
         async def program(_):
             if not found:
                 make(Path("/data"))
-                machine.arm(Armed(0, "disk", None, "", operation, lambda: world.kill(machine, keep=keep)))
+                machine.arm(ArmedFault(0, "disk", None, "", operation, lambda: world.kill(machine, keep=keep)))
                 found.append(None)
             found.append(events(Path("/data")))
             await trio.sleep_forever()

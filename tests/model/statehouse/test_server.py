@@ -13,18 +13,18 @@ from killpoint.model.statehouse import messages as m
 from killpoint.model.statehouse.client import ConnectionError as ConnectionFailed
 from killpoint.model.statehouse.client import Statehouse
 from killpoint.model.statehouse.daemon import live
-from killpoint.model.statehouse.grpc_channel import Channel, request_block
-from killpoint.model.statehouse.grpc_http2 import Away, Data, Event, Fields, Http2, fields_block
+from killpoint.model.statehouse.grpc_channel import Channel, encode_request_headers
+from killpoint.model.statehouse.grpc_http2 import Data, Event, Fields, GoAway, Http2, encode_header_block
 from killpoint.model.statehouse.grpc_server import Prompt, Server
 from killpoint.model.statehouse.grpc_status import (
     RpcError,
     Status,
+    build_trailers,
+    format_grpc_timeout,
     frame,
     read_message,
     read_status,
     read_timeout,
-    timeout_field,
-    trailers_of,
 )
 from killpoint.model.statehouse.server import explain, listen
 from killpoint.model.statehouse.storage import DamageError
@@ -88,7 +88,7 @@ def ended(events: list[Event]) -> bool:
 
 
 def block(method: str, *more: tuple[bytes, bytes]) -> bytes:
-    return request_block(f"/{m.SERVICE}/{method}", "server") + fields_block(more)
+    return encode_request_headers(f"/{m.SERVICE}/{method}", "server") + encode_header_block(more)
 
 
 def test_garbage_is_answered_with_a_reason_and_a_closed_connection() -> None:
@@ -172,7 +172,7 @@ def test_a_wrong_call_ends_with_a_status_and_the_next_one_on_the_connection_is_a
 def test_a_compressed_message_is_answered_with_the_accepted_encodings() -> None:
     with pytest.raises(RpcError) as raised:
         read_message(b"\1\0\0\0\0", 10)
-    assert (b"grpc-accept-encoding", b"identity") in trailers_of(raised.value)
+    assert (b"grpc-accept-encoding", b"identity") in build_trailers(raised.value)
 
 
 def test_the_same_clients_make_the_same_run() -> None:
@@ -235,7 +235,7 @@ def test_a_stopping_server_finishes_open_calls_and_accepts_no_new_ones() -> None
         await trio.sleep_until(later)
         http.request(block("Health"), frame(b""))
         events += await talk(stream, http, ended)
-        assert [event.last for event in events if isinstance(event, Away)] == [1]
+        assert [event.last for event in events if isinstance(event, GoAway)] == [1]
         assert [event.stream for event in events if isinstance(event, Fields)] == [1, 1]
         assert await until_closed(stream) == b""
         with pytest.raises(ConnectionFailed):
@@ -253,7 +253,7 @@ def test_a_call_ends_at_its_deadline_however_long_its_reader_sleeps() -> None:
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
-        http.request(block("Replay", (b"grpc-timeout", timeout_field(1.5))), frame(m.encode(m.ReplayRequest("default", "much"))))
+        http.request(block("Replay", (b"grpc-timeout", format_grpc_timeout(1.5))), frame(m.encode(m.ReplayRequest("default", "much"))))
         await stream.send_all(bytes(http.out))
         http.out = bytearray()
         await trio.sleep(3.0)
@@ -286,7 +286,7 @@ def test_a_silent_client_is_pinged_and_dropped_if_it_does_not_answer() -> None:
 
 def test_messages_of_errors_are_percent_encoded_and_read_back() -> None:
     message = "100 % für\nalle 🎲"
-    (_, code), (_, text), more = trailers_of(RpcError(Status.ABORTED, message, {"kind": "x"}))
+    (_, code), (_, text), more = build_trailers(RpcError(Status.ABORTED, message, {"kind": "x"}))
     assert (code, text, more) == (b"10", b"100 %25 f%C3%BCr%0Aalle %F0%9F%8E%B2", (b"kind", b"x"))
     error = read_status({b"grpc-status": code, b"grpc-message": text, b"kind": b"x"})
     assert error is not None
@@ -294,7 +294,7 @@ def test_messages_of_errors_are_percent_encoded_and_read_back() -> None:
 
 
 def test_a_long_message_is_cut_so_that_clients_accept_it() -> None:
-    (_, _), (_, text) = trailers_of(RpcError(Status.ABORTED, "🎲" * 5000))
+    (_, _), (_, text) = build_trailers(RpcError(Status.ABORTED, "🎲" * 5000))
     assert 1000 < len(text) <= 4000
     assert text.endswith(b"...")
 
@@ -308,7 +308,7 @@ def test_deadlines_have_six_units(field: bytes, seconds: float) -> None:
 
 @pytest.mark.parametrize("seconds", [0.0001, 0.25, 10.0, 1e6, 1e12])
 def test_deadlines_are_written_in_eight_digits(seconds: float) -> None:
-    field = timeout_field(seconds)
+    field = format_grpc_timeout(seconds)
     assert len(field) <= 9
     read = read_timeout(field)
     assert read is not None
@@ -333,9 +333,9 @@ def test_a_bug_in_one_method_ends_its_call_and_is_logged() -> None:
     async def act(host: Host) -> None:
         async with await Channel.open("server", 50051) as channel:
             with pytest.raises(RpcError, match="ZeroDivisionError") as raised:
-                await channel.call(request_block("/a", "server"), b"")
+                await channel.call(encode_request_headers("/a", "server"), b"")
             assert raised.value.status is Status.INTERNAL
-            assert await channel.call(request_block("/b", "server"), b"same") == b"same"
+            assert await channel.call(encode_request_headers("/b", "server"), b"same") == b"same"
         host.observe(done=True)
 
     made = World({"server": flawed, "c": act}, seed=1, trace=True)

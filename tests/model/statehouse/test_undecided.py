@@ -11,7 +11,7 @@ from test_engine_transactions import run
 from killpoint.model.statehouse import transactions
 from killpoint.model.statehouse.engine import Engine, Finished, StorageError, TooLarge, UnknownOutcomeError
 from killpoint.model.statehouse.records import encode_value
-from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.disk.errors import DiskEffect
 
 VALUE = {"number": 2, "padding": "." * 20_000}
 
@@ -66,7 +66,7 @@ async def behind_another(engine, ask, txn):
     return await ask(engine, txn)
 
 
-FSYNC, FULL = DiskTrouble(fails="fsync"), DiskTrouble(fails="full")
+FSYNC, FULL = DiskEffect(fails="fsync"), DiskEffect(fails="full")
 
 
 @pytest.mark.parametrize("storage", ["log", "sqlite"])

@@ -12,10 +12,10 @@ import msgspec
 import trio
 
 from killpoint.model.wal import SegmentedLog
-from killpoint.model.wal.ordinary import replace_ordinary
+from killpoint.model.wal.ordinary import replace_file_atomically
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 DIRECTORY, SNAPSHOT = Path("/log"), Path("/snapshot")
@@ -86,7 +86,7 @@ class Program:
 
     def cut(self, log):
         """Make the snapshot durable, then truncate the log."""
-        replace_ordinary(SNAPSHOT, msgspec.json.encode(self.state))
+        replace_file_atomically(SNAPSHOT, msgspec.json.encode(self.state))
         log.truncate_before(len(self.state) + 1)
 
 
@@ -114,7 +114,7 @@ def crash(program, operation, later):
                 machine.program = program(life, machine.observed.get("promised", ()))
                 world.restart(machine)
             if crossing:
-                machine.arm(Armed(life, "disk", None, "", crossing, partial(world.kill, machine, keep=keep)))
+                machine.arm(ArmedFault(life, "disk", None, "", crossing, partial(world.kill, machine, keep=keep)))
             if life == 1:
                 world.boot()
             world.advance(1)

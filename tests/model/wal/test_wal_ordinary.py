@@ -8,11 +8,11 @@ import pytest
 import trio
 
 from killpoint.model.wal import HEADER_SIZE
-from killpoint.model.wal.ordinary import make_directory, replace_ordinary
+from killpoint.model.wal.ordinary import make_directory, replace_file_atomically
 from killpoint.model.wal.segmented import SegmentedLog
-from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.disk.errors import DiskEffect
 from killpoint.sim.disk.states import crash_states
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 PATH = Path("/log/events.wal")
@@ -41,15 +41,15 @@ def on_a_host(act):
 
 def test_a_file_is_replaced_whole_or_not_at_all():
     def act(troubles):
-        replace_ordinary(PATH, b"old")
-        trouble = DiskTrouble(fails="fsync")
+        replace_file_atomically(PATH, b"old")
+        trouble = DiskEffect(fails="fsync")
         troubles.add(trouble)
         with pytest.raises(OSError, match="Input/output"):
-            replace_ordinary(PATH, b"new")
+            replace_file_atomically(PATH, b"new")
         assert PATH.read_bytes() == b"old"
         assert [path.name for path in PATH.parent.iterdir()] == [PATH.name]
         troubles.remove(trouble)
-        replace_ordinary(PATH, b"new")
+        replace_file_atomically(PATH, b"new")
         assert PATH.read_bytes() == b"new"
 
     on_a_host(act)
@@ -77,7 +77,7 @@ def test_a_power_loss_while_segments_are_removed_leaves_no_gap():
             for _ in range(5):
                 log.append([bytes(300)])
             log.sync()
-            machine.arm(Armed(0, "disk", None, "", 1, look))
+            machine.arm(ArmedFault(0, "disk", None, "", 1, look))
             log.truncate_before(5)
 
     def look():
@@ -86,7 +86,7 @@ def test_a_power_loss_while_segments_are_removed_leaves_no_gap():
             disk.power_loss(keep)
             epochs = [int(name[:10]) for name in disk.list("log") if name.endswith(".kwl")]
             gaps.append(epochs[-1] + 1 - epochs[0] - len(epochs))
-        machine.arm(Armed(0, "disk", None, "", 1, look))
+        machine.arm(ArmedFault(0, "disk", None, "", 1, look))
 
     world = World({"n1": program})
     machine = world.machines["n1"]

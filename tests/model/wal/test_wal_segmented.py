@@ -10,7 +10,7 @@ import trio
 from killpoint.model.wal import DamageError, SegmentedLog
 from killpoint.model.wal.reading import read_records
 from killpoint.model.wal.segment import Header
-from killpoint.sim.disk.errors import DiskTrouble
+from killpoint.sim.disk.errors import DiskEffect
 from killpoint.sim.world import World
 
 
@@ -178,7 +178,7 @@ def append_and_sync(log):
 def test_after_an_error_of_the_disk_the_log_is_opened_again(fails):
     async def program(host):
         log = fill("/log", range(100, 103), segment_size=4096)
-        trouble = DiskTrouble(fails=fails)
+        trouble = DiskEffect(fails=fails)
         world.machines["n1"].disk_troubles.add(trouble)
         with pytest.raises(OSError, match="Input/output"):
             append_and_sync(log)
@@ -208,7 +208,7 @@ def test_after_an_error_of_the_disk_the_log_is_opened_again(fails):
 def test_roll_back_drops_failed_records_after_a_disk_error(fails):
     async def program(host):
         log = fill("/log", range(100, 103), segment_size=4096)
-        trouble, troubles = DiskTrouble(fails=fails), world.machines["n1"].disk_troubles
+        trouble, troubles = DiskEffect(fails=fails), world.machines["n1"].disk_troubles
         troubles.add(trouble)
         with pytest.raises(OSError, match="Input/output"):
             append_and_sync(log)

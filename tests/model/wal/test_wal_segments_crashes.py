@@ -11,10 +11,10 @@ import trio
 from crashing_logs import DIRECTORY, KEEP, SNAPSHOT, Program, Violation, crash_everywhere
 
 from killpoint.model.wal import SegmentedLog, ordinary
-from killpoint.model.wal.ordinary import replace_ordinary
+from killpoint.model.wal.ordinary import replace_file_atomically
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 
@@ -68,7 +68,7 @@ def test_a_rollback_in_place_lets_records_return():
 class TruncatesEarly(Program):
     def cut(self, log):
         log.truncate_before(len(self.state) + 1)
-        replace_ordinary(SNAPSHOT, msgspec.json.encode(self.state))
+        replace_file_atomically(SNAPSHOT, msgspec.json.encode(self.state))
 
 
 class NeverSynced(SegmentedLog):
@@ -105,7 +105,7 @@ async def damaging(host):
         for record in (b"1111", b"1414", b"1616"):
             data = data.replace(record, b"****", 1)
         path.write_bytes(data)
-        replace_ordinary(path, data)
+        replace_file_atomically(path, data)
     host.observe(done=True)
     await trio.sleep_forever()
 
@@ -129,7 +129,7 @@ def test_recovery_of_a_damaged_log_may_be_killed_anywhere():
             assert machine.observed.get("done"), world.history[-1]
             world.kill(machine, keep="all")
             machine.program = recovering
-            machine.arm(Armed(1, "disk", None, "", operation, partial(world.kill, machine, keep=keep and keep.format(operation))))
+            machine.arm(ArmedFault(1, "disk", None, "", operation, partial(world.kill, machine, keep=keep and keep.format(operation))))
             world.restart(machine)
             world.advance(1)
             ended = machine.alive

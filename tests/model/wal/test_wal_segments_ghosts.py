@@ -96,7 +96,7 @@ def test_an_unsynced_record_after_a_lost_one_is_not_damage(disk):
 @pytest.mark.parametrize("epochs", [True, False])
 def test_a_segment_that_is_used_again_does_not_bring_its_records_back(disk, monkeypatch, epochs):
     if not epochs:
-        monkeypatch.setattr(reading, "seed_of", lambda _: 0)
+        monkeypatch.setattr(reading, "compute_epoch_seed", lambda _: 0)
     lose_the_first_of_two(disk)
     disk.open().truncate_before(1)
     assert [name for name in disk.read() if name.endswith(".spare")]

@@ -7,7 +7,7 @@ from isolation_oracle import transaction
 
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import ANOMALIES, LEVELS, Analysis, Isolation, analyse
-from killpoint.properties.isolation.levels import implied, ruled_out, strongest
+from killpoint.properties.isolation.levels import implied_anomalies, ruled_out, strongest
 from killpoint.properties.verdict import Status
 
 Plant = list[Operation]
@@ -250,8 +250,8 @@ def test_an_anomaly_rules_out_only_stronger_levels() -> None:
     assert strongest(["G2-item"]) == ("strong-snapshot-isolation",)
     assert strongest(["G0"]) == ()
     assert strongest(["G-single", "G0-process"]) == ("cursor-stability", "monotonic-atomic-view")
-    assert implied(["G0"]) >= {"G0-process", "G0-realtime", "G1c", "G1c-realtime"}
-    assert implied(["G-single-process"]) == {
+    assert implied_anomalies(["G0"]) >= {"G0-process", "G0-realtime", "G1c", "G1c-realtime"}
+    assert implied_anomalies(["G-single-process"]) == {
         f"{cycle}{suffix}" for cycle in ("G-single", "G-nonadjacent", "G2-item") for suffix in ("-process", "-realtime")
     }
     for level, weaker in LEVELS.items():

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import networkx as nx
 import pytest
 
-from killpoint.properties.isolation.cycles import cycles
+from killpoint.properties.isolation.cycles import classify_cycles
 from killpoint.properties.isolation.dependencies import FREE, KIND, NEVER, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies
-from killpoint.properties.isolation.levels import implied
+from killpoint.properties.isolation.levels import implied_anomalies
 from killpoint.properties.isolation.scc import strong_components
 
 Edge = tuple[int, int, int]
@@ -112,9 +112,9 @@ def test_every_kind_of_cycle_is_found_and_no_other() -> None:
         expected: list[str] = []
         for suffix in ("", "-process", "-realtime"):
             for kind in ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item"):
-                if f"{kind}{suffix}" in present and f"{kind}{suffix}" not in implied(expected):
+                if f"{kind}{suffix}" in present and f"{kind}{suffix}" not in implied_anomalies(expected):
                     expected.append(f"{kind}{suffix}")
-        found = dict(cycles(dependencies, processes))
+        found = dict(classify_cycles(dependencies, processes))
         assert [*found] == expected
         assert dependencies.consistent() is not bool(expected)
         for kind, cycle in found.items():
@@ -160,6 +160,6 @@ def test_a_cycle_may_need_several_edges_of_processes() -> None:
     dependencies = Dependencies([2, 3, 4, 7, 11], [9, 5, 6, 8, 12])
     for source, target, kind in ((1, 2, WR), (3, 0, RW), (4, 1, RW)):
         dependencies.add(source, target, kind)
-    found = dict(cycles(dependencies, ["a", "d", "b", "b", "a"]))
+    found = dict(classify_cycles(dependencies, ["a", "d", "b", "b", "a"]))
     assert [*found] == ["G-nonadjacent-process", "G-single-realtime"]
     assert [kind for _source, _target, kind in found["G-nonadjacent-process"]].count(PROCESS) == 2

@@ -11,8 +11,8 @@ from isolation_oracle import DATABASES, random_history, transaction
 from killpoint.properties import Isolation
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import LEVELS, Step, analyse, explained
-from killpoint.properties.isolation.anomalies import meaning
-from killpoint.properties.isolation.explain_transactions import deeds, shown
+from killpoint.properties.isolation.anomalies import describe_anomaly_kind
+from killpoint.properties.isolation.explain_transactions import deeds, format_txn_value
 from killpoint.properties.isolation.levels import ANOMALIES
 from killpoint.properties.verdict import Status
 
@@ -177,16 +177,16 @@ def test_the_legend_shows_micro_operations_and_outcome() -> None:
 
 def test_a_long_list_is_shortened_to_the_relevant_part() -> None:
     long = tuple(range(100))
-    assert shown(long) == "[... 94 95 96 97 98 99]"
-    assert shown(long, 40, 41) == "[... 36 37 38 39 40 41 ...]"
-    assert shown(long, 0) == "[0 1 2 3 4 5 ...]"
-    assert shown(long, 3, 90) == "[... 3 4 5 6 7 8 ... 85 86 87 88 89 90 ...]"
-    assert shown(()) == "[]"
-    assert len(shown("x" * 1_000)) < 70
+    assert format_txn_value(long) == "[... 94 95 96 97 98 99]"
+    assert format_txn_value(long, 40, 41) == "[... 36 37 38 39 40 41 ...]"
+    assert format_txn_value(long, 0) == "[0 1 2 3 4 5 ...]"
+    assert format_txn_value(long, 3, 90) == "[... 3 4 5 6 7 8 ... 85 86 87 88 89 90 ...]"
+    assert format_txn_value(()) == "[]"
+    assert len(format_txn_value("x" * 1_000)) < 70
 
 
 def test_every_kind_of_anomaly_has_a_meaning() -> None:
-    told = {kind: meaning(kind) for kind in ANOMALIES}
+    told = {kind: describe_anomaly_kind(kind) for kind in ANOMALIES}
     assert len({*told.values()}) == len(told)
     assert told["G-single-realtime"] == "a transaction missed a write that came before it, if real time counts"
 

@@ -11,7 +11,7 @@ from isolation_oracle import DATABASES, Rules, random_history, serializable, tra
 
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.isolation import Isolation, analyse
-from killpoint.properties.isolation.rw_register import Registers
+from killpoint.properties.isolation.rw_register import RegisterHistory
 from killpoint.properties.isolation.serial import serial_order
 from killpoint.properties.verdict import Status
 
@@ -77,7 +77,7 @@ def check(history: list[Operation], order: list[int]) -> None:
 def test_an_order_is_found_however_many_are_in_flight(clients: int, keys: int, crashed: float) -> None:
     for seed in range(5):
         history = busy(random.Random(seed), 1_000, clients, keys, crashed)
-        order = serial_order(Registers(history))
+        order = serial_order(RegisterHistory(history))
         assert order is not None
         check(history, order)
 
@@ -91,7 +91,7 @@ def test_an_order_is_found_if_and_only_if_there_is_one(kind: str) -> None:
     def agree(seed: int) -> None:
         source = random.Random(seed)
         history = random_history(source, "rw-register", kind, source.randrange(2, 7), keys=source.choice(["x", "xy", "xyz"]))
-        registers = Registers(history)
+        registers = RegisterHistory(history)
         order = None if registers.findings.counts else serial_order(registers)
         assert (order is not None) is serializable(history, Rules(real_time=True))
         if order is not None:
@@ -109,7 +109,7 @@ def test_a_cyclic_prerequisite_is_placed_earlier() -> None:
         transaction(1, (("w", "x", 2),), (1, 2)),
         transaction(2, (("r", "x", 2), ("r", "y", 1)), (3, 4)),
     ]
-    order = serial_order(Registers(history))
+    order = serial_order(RegisterHistory(history))
     assert order == [0, 1, 2]
 
 
@@ -123,6 +123,6 @@ def test_a_history_with_an_order_is_valid_at_every_level() -> None:
 
 def test_a_process_with_overlapping_transactions_gets_no_order() -> None:
     history = [transaction(0, (("w", "x", 1),), (0, 9), "p"), transaction(1, (("w", "x", 2),), (1, 8), "p")]
-    assert serial_order(Registers(history)) is None
+    assert serial_order(RegisterHistory(history)) is None
     crashed = [transaction(0, (("w", "x", 1),), (0, None), "p"), transaction(1, (("r", "x", 1),), (1, 8), "p")]
-    assert serial_order(Registers(crashed)) is None
+    assert serial_order(RegisterHistory(crashed)) is None

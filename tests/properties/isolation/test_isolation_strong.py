@@ -10,9 +10,9 @@ from visibility_oracle import holds
 
 from killpoint.properties.history import Operation
 from killpoint.properties.isolation import Isolation, analyse, commit_order
-from killpoint.properties.isolation.rw_register import Registers
+from killpoint.properties.isolation.rw_register import RegisterHistory
 from killpoint.properties.isolation.strong import PARTIAL_ORDERS, SERIAL, SNAPSHOTS, strong_anomalies
-from killpoint.properties.isolation.weak import Commits
+from killpoint.properties.isolation.weak import CommitIndex
 from killpoint.properties.verdict import Status
 
 
@@ -78,7 +78,7 @@ def test_the_reported_transactions_have_no_valid_order() -> None:
     tally: Counter[str] = Counter()
     for seed in range(400):
         history = random_reads(random.Random(seed))
-        found, undecided, _unasked = strong_anomalies(Commits(Registers(history)), (), None, serial=False)
+        found, undecided, _unasked = strong_anomalies(CommitIndex(RegisterHistory(history)), (), None, serial=False)
         assert not undecided
         for anomaly in found:
             level, few = levels[anomaly.kind], only(history, anomaly.operations)

@@ -16,9 +16,9 @@ from weak_oracle import LEVELS, holds, scrambled
 from killpoint.properties.history import Operation
 from killpoint.properties.isolation import Isolation, analyse
 from killpoint.properties.isolation.levels import ruled_out
-from killpoint.properties.isolation.list_append import Lists
-from killpoint.properties.isolation.subhistory import Excerpt
-from killpoint.properties.isolation.weak import Commits, weak_anomaly
+from killpoint.properties.isolation.list_append import ListAppendHistory
+from killpoint.properties.isolation.subhistory import Subhistory
+from killpoint.properties.isolation.weak import CommitIndex, weak_anomaly
 from killpoint.properties.verdict import Status
 
 HISTORIES = effort(1_000, 40_000)
@@ -57,11 +57,11 @@ def test_the_subhistory_on_cycles_has_the_same_verdict() -> None:
     tally: Counter[str] = Counter()
     for seed in range(HISTORIES // 2):
         source = random.Random(seed)
-        history = Lists(random_history(source, "list-append", source.choice(DATABASES), source.randrange(4, 40), keys="xyz"))
+        history = ListAppendHistory(random_history(source, "list-append", source.choice(DATABASES), source.randrange(4, 40), keys="xyz"))
         if history.ordered:
             suspects = history.dependencies.suspects([operation.process for operation in history.operations])
-            few = Excerpt(history, (node for node in suspects if node < history.dependencies.transactions))
-            whole, part = weak_anomaly(Commits(history)), weak_anomaly(Commits(few))
+            few = Subhistory(history, (node for node in suspects if node < history.dependencies.transactions))
+            whole, part = weak_anomaly(CommitIndex(history)), weak_anomaly(CommitIndex(few))
             assert (whole and whole.kind) == (part and part.kind), told(history.operations)
             tally[whole.kind if whole else "none"] += 1
             tally["smaller"] += len(few.operations) < len(history.operations)

@@ -22,8 +22,8 @@ from killpoint.properties.linearizability import specialized as monitors
 from killpoint.properties.linearizability.checker import Linearizable, analyse
 from killpoint.properties.linearizability.compiled import loader as compiling
 from killpoint.properties.linearizability.explanation import explain
-from killpoint.properties.linearizability.longest_prefix import furthest
-from killpoint.properties.linearizability.search import Memory, Search
+from killpoint.properties.linearizability.longest_prefix import find_longest_prefix
+from killpoint.properties.linearizability.search import CacheLimit, LinearizationSearch
 
 pytest.importorskip("numba", reason="the extra `fast` is not installed")
 
@@ -52,14 +52,14 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
     return [one for one in history if one.outcome is not Outcome.FAIL or specification.evidence_of_failure(one)]
 
 
-def everything(search: Search) -> tuple[object, ...]:
+def everything(search: LinearizationSearch) -> tuple[object, ...]:
     """Return all observable results of a search."""
     deepest = search.deepest()
     stopped = None if deepest is None else (deepest.placed, deepest.state, deepest.stuck, deepest.candidates)
     return search.outcome, search.steps, search.passed, search.returns, stopped, search.linearization()
 
 
-def finished(search: Search, turn: int) -> tuple[object, ...]:
+def finished(search: LinearizationSearch, turn: int) -> tuple[object, ...]:
     while search.run(turn) is None:
         pass
     return everything(search)
@@ -77,8 +77,8 @@ def test_compiled_search_is_the_same_search(which: str, crashes: bool) -> None:
         history = random_history(source, specification, invent, answer, source.randrange(1, 14), wrong=wrong_once(source), **options)
         operations = judged(specification, history)
         turn = source.choice([1, 7, 1 << 30])
-        fast = Search(specification, operations, fast=True)
-        assert finished(fast, turn) == finished(Search(specification, operations), turn)
+        fast = LinearizationSearch(specification, operations, fast=True)
+        assert finished(fast, turn) == finished(LinearizationSearch(specification, operations), turn)
         completed = any(one.completed is not None for one in operations)
         assert (fast.continued is not None) is completed, "nothing was compiled, so nothing was compared"
         found[bool(fast.outcome)] += 1
@@ -94,7 +94,7 @@ def test_compiled_search_agrees_with_every_order(which: str) -> None:
     for _ in range(200):
         options = {"width": source.choice([3, 5]), "pending": source.choice([0.0, 0.3]), "wrong": wrong_once(source)}
         operations = judged(specification, random_history(source, specification, invent, answer, size, **options))
-        assert Search(specification, operations, fast=True).run(1 << 30) is brute_force(specification, operations)
+        assert LinearizationSearch(specification, operations, fast=True).run(1 << 30) is brute_force(specification, operations)
 
 
 def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list[Operation]:
@@ -113,7 +113,7 @@ def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list
 def test_a_long_search_continues_in_compiled_code() -> None:
     """The search starts in Python and finishes in compiled code, with the same result."""
     operations = crowded(17, 20, 1500)
-    slow, fast = Search(CasRegister(), operations), Search(CasRegister(), operations, fast=True)
+    slow, fast = LinearizationSearch(CasRegister(), operations), LinearizationSearch(CasRegister(), operations, fast=True)
     for search in (slow, fast):
         while search.run(50_000) is None:
             pass
@@ -121,7 +121,7 @@ def test_a_long_search_continues_in_compiled_code() -> None:
     assert fast.continued is not None
     assert everything(fast) == everything(slow)
     assert everything(fast)[0] is False
-    words = [explain(CasRegister(), furthest(CasRegister(), operations, search, 200_000)) for search in (slow, fast)]
+    words = [explain(CasRegister(), find_longest_prefix(CasRegister(), operations, search, 200_000)) for search in (slow, fast)]
     assert words[0] == words[1]
 
 
@@ -171,7 +171,7 @@ def test_a_full_cache_stops_storing_failures(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(searching, "LONG", 0)
     operations = crowded(5, 10, 1500)
     for memory in (0, 100, 1000):
-        slow, fast = (Search(CasRegister(), operations, Memory(memory), fast=wanted) for wanted in (False, True))
+        slow, fast = (LinearizationSearch(CasRegister(), operations, CacheLimit(memory), fast=wanted) for wanted in (False, True))
         for search in (slow, fast):
             search.run(100_000)
         assert everything(fast) == everything(slow)
@@ -191,7 +191,7 @@ def overlapping(clients: int) -> list[Operation]:
 @pytest.mark.parametrize(("clients", "compiles"), [(61, True), (62, True), (63, False), (64, False), (100, False)])
 def test_no_more_operations_may_be_open_than_a_word_has_bits(clients: int, compiles: bool) -> None:
     operations = overlapping(clients)
-    fast, slow = Search(CasRegister(), operations, fast=True), Search(CasRegister(), operations)
+    fast, slow = LinearizationSearch(CasRegister(), operations, fast=True), LinearizationSearch(CasRegister(), operations)
     for search in (fast, slow):
         search.run(3_000)
     assert (fast.continued is not None) is compiles
@@ -207,7 +207,7 @@ def test_more_pending_operations_than_a_word_has_bits() -> None:
         reads = [
             operation(size + place, "read", None, source.randrange(40), (1000 + 2 * place, 1001 + 2 * place)) for place in range(12)
         ]
-        fast, slow = (Search(Register(), [*crashed, *reads], fast=wanted) for wanted in (True, False))
+        fast, slow = (LinearizationSearch(Register(), [*crashed, *reads], fast=wanted) for wanted in (True, False))
         assert finished(fast, 5) == finished(slow, 1 << 30)
         assert fast.continued is not None
 
@@ -224,7 +224,7 @@ def test_fast_mode_gives_the_same_result_for_every_model(which: str) -> None:
         fast, slow = (analyse(specification, history, orders=True, fast=wanted) for wanted in (True, False))
         assert (fast.status, fast.steps, fast.method, fast.linearizations) == (slow.status, slow.steps, slow.method, slow.linearizations)
     learning = operation(0, "txn", (("read", "x", None),), (("read", "x", 1),), (0, 1))
-    search = Search(MultiRegister(), [learning], fast=True)
+    search = LinearizationSearch(MultiRegister(), [learning], fast=True)
     assert search.run(100) is True
     assert search.continued is None
 
@@ -232,7 +232,7 @@ def test_fast_mode_gives_the_same_result_for_every_model(which: str) -> None:
 @pytest.mark.usefixtures("at_once")
 def test_enumerating_an_unbounded_model_stops_early() -> None:
     steps = [operation(number, "inc", None, None, (number, 100 + number)) for number in range(8)]
-    search = Search(Counter(), [*steps, operation(9, "read", None, 9, (1000, 1001))], fast=True)
+    search = LinearizationSearch(Counter(), [*steps, operation(9, "read", None, 9, (1000, 1001))], fast=True)
     search.run(2_000)
     assert search.continued is None
 
@@ -240,7 +240,7 @@ def test_enumerating_an_unbounded_model_stops_early() -> None:
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("specification", [Mutex(), FencedMutex()])
 def test_nothing_to_search_needs_no_compiled_code(specification: Specification) -> None:
-    search = Search(specification, [], fast=True)
+    search = LinearizationSearch(specification, [], fast=True)
     assert search.run(10) is True
     assert search.continued is None
 
@@ -277,6 +277,6 @@ def test_python_is_used_if_compiled_code_cannot_be_loaded(monkeypatch: pytest.Mo
     monkeypatch.setattr(searching, "LONG", 0)
     monkeypatch.setattr(compiling, "import_module", fails)
     while failures:
-        search = Search(CasRegister(), operations, fast=True)
+        search = LinearizationSearch(CasRegister(), operations, fast=True)
         assert search.run(1 << 30) is False
         assert search.continued is None

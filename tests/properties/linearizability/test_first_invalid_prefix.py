@@ -9,11 +9,11 @@ from effort import effort
 from test_specialized_agree import made, shown
 from unambiguous import KINDS
 
-from killpoint.checking.first_violation import at_first
+from killpoint.checking.first_violation import narrow_to_first_violation
 from killpoint.checking.limits import Limits
 from killpoint.properties import Linearizable, Status
 from killpoint.properties.history import Operation, Outcome
-from killpoint.properties.linearizability.first_invalid_prefix import first_wrong, until
+from killpoint.properties.linearizability.first_invalid_prefix import find_first_invalid_event, history_prefix
 from killpoint.properties.linearizability.specialized import conflict
 
 HISTORIES = effort(400, 10_000)
@@ -34,11 +34,11 @@ def test_all_shorter_prefixes_are_valid(which: str) -> None:
     for seed in range(HISTORIES):
         history = made(KINDS[which], seed, crashes=seed % 2 == 0)
         found = judge(history)
-        if found is None or not found.operations or (end := first_wrong(history, judge)) is None:
+        if found is None or not found.operations or (end := find_first_invalid_event(history, judge)) is None:
             continue
         compared += 1
         for event in sorted(one.completed for one in history if one.completed is not None):
-            beginning = judge(until(history, event, inclusive=True))
+            beginning = judge(history_prefix(history, event, inclusive=True))
             if beginning is not None:
                 assert bool(beginning.operations) is (event >= end), f"{event}, first {end}:\n{shown(history)}"
     assert compared > HISTORIES // 20
@@ -54,5 +54,5 @@ def test_the_reported_prefix_of_an_invalid_history_is_invalid(which: str) -> Non
         verdict = prop.judge(history)
         if verdict.status is Status.INVALID:
             wrong += 1
-            assert at_first(verdict, prop, history, Limits(None)).status is Status.INVALID, shown(history)
+            assert narrow_to_first_violation(verdict, prop, history, Limits(None)).status is Status.INVALID, shown(history)
     assert wrong > HISTORIES // 20

@@ -29,7 +29,7 @@ from killpoint.properties import (
     verdict_of,
 )
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.specification import Refusal, State
 
 
@@ -291,7 +291,7 @@ def test_budgets_and_deadlines_end_a_search_with_unknown() -> None:
     full = analyse(Blind(), puzzle(6), None)
     assert full.status is Status.INVALID
     assert full.steps == 1957, "one configuration for every order of every subset of six appends"
-    hinted = Search(KeyValue(), puzzle(6))
+    hinted = LinearizationSearch(KeyValue(), puzzle(6))
     assert hinted.run(40) is False, "with hints there is next to nothing to try"
     verdict = Linearizable(Blind(), budget=1_000).judge(puzzle(12))
     assert verdict.status is Status.UNKNOWN

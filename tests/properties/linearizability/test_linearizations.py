@@ -15,7 +15,7 @@ from unambiguous import KINDS, Kind, history_of, permutable
 
 from killpoint.properties import CasRegister, FifoQueue, KeyValue, Operation, Outcome, Register, Stack, Status
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.direct_orders import constructed, explains
+from killpoint.properties.linearizability.direct_orders import construct_linearization, is_linearization
 from killpoint.properties.linearizability.linearizations import Order, Part, orders_of
 from killpoint.properties.models.independent import Independent
 from killpoint.properties.specification import Refusal, Specification, State, call_of
@@ -104,27 +104,27 @@ def test_valid_histories_need_no_search_where_an_order_can_be_constructed(which:
     for _ in range(60):
         history = history_of(kind, source, source.randrange(20, 120), width=source.choice([3, 8]), lies=0.0)
         if analyse(kind.specification, history).status is Status.VALID:
-            order = constructed(kind.specification, history)
+            order = construct_linearization(kind.specification, history)
             assert order is not None
-            assert explains(kind.specification, history, order)
+            assert is_linearization(kind.specification, history, order)
 
 
 def test_an_order_is_refused_unless_it_explains_everything() -> None:
     write, read = operation(0, "write", 1, None, (0, 1)), operation(1, "read", None, 1, (2, 3))
     late = operation(2, "read", None, 1, (4, 5))
-    assert explains(Register(), [write, read, late], [write, read, late])
-    assert not explains(Register(), [write, read, late], [write, late, read]), "against real time"
-    assert not explains(Register(), [write, read, late], [write, read]), "one is missing"
-    assert not explains(Register(), [write, read, late], [write, read, read, late]), "one twice"
-    assert not explains(Register(), [write, read], [read, write]), "the register refuses"
-    assert explains(Register(), [operation(3, "write", 9, None, (0, None))], []), "what is pending need not be there"
+    assert is_linearization(Register(), [write, read, late], [write, read, late])
+    assert not is_linearization(Register(), [write, read, late], [write, late, read]), "against real time"
+    assert not is_linearization(Register(), [write, read, late], [write, read]), "one is missing"
+    assert not is_linearization(Register(), [write, read, late], [write, read, read, late]), "one twice"
+    assert not is_linearization(Register(), [write, read], [read, write]), "the register refuses"
+    assert is_linearization(Register(), [operation(3, "write", 9, None, (0, None))], []), "what is pending need not be there"
 
 
 def test_values_that_are_not_unique_have_no_construction() -> None:
     twice = [operation(0, "write", 1, None, (0, 1)), operation(1, "write", 1, None, (2, 3))]
-    assert constructed(Register(), twice) is None
+    assert construct_linearization(Register(), twice) is None
     swap = [operation(0, "cas", (None, 1), None, (0, 1))]
-    assert constructed(CasRegister(), swap) is None
+    assert construct_linearization(CasRegister(), swap) is None
     assert orders_of(Register(), twice)[0].orders[0].operations == tuple(twice)
 
 

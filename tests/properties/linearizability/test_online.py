@@ -87,21 +87,21 @@ def test_the_monitor_also_stops_early_on_unique_values(which: str) -> None:
 def test_a_long_run_is_followed_with_few_searches(monkeypatch: pytest.MonkeyPatch) -> None:
     """With four clients and three values, every completion fits locally and the whole run is never searched."""
     looked_at = []
-    class Counted(witness.Search):
+    class Counted(witness.LinearizationSearch):
         def __init__(self, specification: Specification, operations: list[Operation]) -> None:
             looked_at.append(len(operations))
             super().__init__(specification, operations)
 
-    monkeypatch.setattr(witness, "Search", Counted)
+    monkeypatch.setattr(witness, "LinearizationSearch", Counted)
     specification, invent, answer, _size = SPECIFICATIONS["cas"]
     history = random_history(random.Random(7), specification, invent, answer, 2_000, width=4, pending=0.0, wrong=0.0)
-    follower = witness.Witness(specification, 10_000)
+    follower = witness.OnlineLinearization(specification, 10_000)
     for event in events_of(history, random.Random(7)):
         one = next(one for one in history if one.id == event.operation) if isinstance(event, Complete) else None
         if isinstance(event, Invoke):
             follower.invoke(operation(event.operation, event.function, event.argument, span=(event.index, None)))
         elif one is not None:
-            assert follower.complete(one) is witness.Fate.ALIVE
+            assert follower.complete(one) is witness.WitnessStatus.ALIVE
     assert len(looked_at) < len(history) / 2
     assert max(looked_at) < 64
 

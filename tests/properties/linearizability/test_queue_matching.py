@@ -12,9 +12,9 @@ from rows import Row, put, rows, take
 
 from killpoint.properties import FifoQueue, Linearizable, PriorityQueue, Stack, Status, UnorderedQueue
 from killpoint.properties.history import Operation, Outcome, Value
-from killpoint.properties.linearizability.direct_orders import explains
-from killpoint.properties.linearizability.search import Search
-from killpoint.properties.linearizability.specialized.queue_matching import Pairs, conflict
+from killpoint.properties.linearizability.direct_orders import is_linearization
+from killpoint.properties.linearizability.search import LinearizationSearch
+from killpoint.properties.linearizability.specialized.queue_matching import QueueMatcher, conflict
 from killpoint.properties.models.queues import Container
 
 HISTORIES = effort(1_500, 20_000)
@@ -36,18 +36,18 @@ def test_pairs_agree_with_the_search() -> None:
         history = random_history(source, FifoQueue(), call, answer, source.randrange(1, 12), **options)
         history = [one for one in history if one.outcome is not Outcome.FAIL]
         told = [(one.describe(), one.invoked, one.completed) for one in history]
-        expected = Search(FifoQueue(), history).run(1 << 30)
-        pairs = Pairs(FifoQueue(), history)
+        expected = LinearizationSearch(FifoQueue(), history).run(1 << 30)
+        pairs = QueueMatcher(FifoQueue(), history)
         assert pairs.search() is expected, told
         verdict = conflict(FifoQueue(), history)
         assert verdict is not None
         assert bool(verdict.operations) is not expected, told
         if expected:
-            assert explains(FifoQueue(), history, pairs.order()), told
+            assert is_linearization(FifoQueue(), history, pairs.order()), told
         else:
-            assert Search(FifoQueue(), verdict.operations).run(1 << 30) is False, told
+            assert LinearizationSearch(FifoQueue(), verdict.operations).run(1 << 30) is False, told
             assert verdict.deepest is not None
-            assert explains(FifoQueue(), verdict.deepest.placed, verdict.deepest.placed), told
+            assert is_linearization(FifoQueue(), verdict.deepest.placed, verdict.deepest.placed), told
         found[bool(expected)] += 1
     assert min(found.values()) > HISTORIES // 10, found
 
@@ -84,9 +84,9 @@ def test_a_long_history_is_decided_however_long_the_queue_is(clients: int, crash
     history = recorded(3_000, clients, 5, crashed)
     verdict = Linearizable(FifoQueue()).judge(history)
     assert verdict.status is Status.VALID
-    pairs = Pairs(FifoQueue(), history)
+    pairs = QueueMatcher(FifoQueue(), history)
     assert pairs.search()
-    assert explains(FifoQueue(), history, pairs.order())
+    assert is_linearization(FifoQueue(), history, pairs.order())
 
 
 @pytest.mark.parametrize("clients", [5, 20])

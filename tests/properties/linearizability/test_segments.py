@@ -12,8 +12,8 @@ from killpoint.properties import CasRegister, Counter, Register, Specification, 
 from killpoint.properties.history import Operation, Outcome
 from killpoint.properties.linearizability import segments as stretches
 from killpoint.properties.linearizability.checker import FIRST_LOOK, analyse
-from killpoint.properties.linearizability.search import Search
-from killpoint.properties.linearizability.segments import Stretches
+from killpoint.properties.linearizability.search import LinearizationSearch
+from killpoint.properties.linearizability.segments import SegmentChecker
 
 HISTORIES = effort(3_000, 30_000)
 
@@ -34,12 +34,12 @@ def test_a_history_refuted_by_a_segment_is_invalid(which: str, crashes: bool, mo
         options = {"width": source.choice([2, 3, 5]), "pending": 0.3 if crashes else 0.0, "wrong": wrong_once(source)}
         history = judged(specification, random_history(source, specification, invent, answer, size + 3, **options))
         returns = sum(one.completed is not None for one in history)
-        looks = Stretches(specification, history)
+        looks = SegmentChecker(specification, history)
         at = next((rank for rank in range(returns) if looks.refute(rank, 10_000)), None)
         found = at is not None
         if found:
             # The search must confirm that this return cannot be passed.
-            assert Search(specification, history, goal=looks.first(10_000) + 1).run(1_000_000) is False
+            assert LinearizationSearch(specification, history, goal=looks.first(10_000) + 1).run(1_000_000) is False
         valid = brute_force(specification, history)
         assert not (found and valid), "\n".join(f"{one.describe()} [{one.invoked}, {one.completed}]" for one in history)
         refuted += found
@@ -53,9 +53,9 @@ def test_an_optional_operation_cannot_be_placed_after_its_return() -> None:
     others = [operation(number, "write", 2, None, (2 * number, 2 * number + 1)) for number in range(1, 40)]
     read = operation(99, "read", None, 1, (100, 101))
     history = [write, *others, read]
-    assert Stretches(Register(), history).refute(len(history) - 1, 10_000)
+    assert SegmentChecker(Register(), history).refute(len(history) - 1, 10_000)
     explained = [operation(0, "write", 1, None, (0, 200)), *others, read]
-    assert not Stretches(Register(), explained).refute(len(history) - 1, 10_000)
+    assert not SegmentChecker(Register(), explained).refute(len(history) - 1, 10_000)
 
 
 def long_history(returns: int) -> list[Operation]:
@@ -91,7 +91,7 @@ def test_the_read_that_nothing_explains_is_named_and_not_one_before_it(seed: int
 def test_steps_do_not_grow_with_the_valid_prefix() -> None:
     """The plain search would backtrack through the whole prefix."""
     history = long_history(4000)
-    assert Search(CasRegister(), history).run(5 * FIRST_LOOK) is None, "the search needs no help here"
+    assert LinearizationSearch(CasRegister(), history).run(5 * FIRST_LOOK) is None, "the search needs no help here"
     analysis = analyse(CasRegister(), history, None)
     assert analysis.status is Status.INVALID
     assert analysis.steps < 2 * FIRST_LOOK
@@ -101,7 +101,7 @@ def test_steps_do_not_grow_with_the_valid_prefix() -> None:
 
 def test_too_little_budget_concludes_nothing() -> None:
     history = long_history(800)
-    looks = Stretches(CasRegister(), history)
+    looks = SegmentChecker(CasRegister(), history)
     assert not looks.refute(len(history) - 1, 0)
     assert looks.refute(len(history) - 1, 10_000)
 
@@ -109,6 +109,6 @@ def test_too_little_budget_concludes_nothing() -> None:
 def test_segments_do_not_apply_to_unbounded_models() -> None:
     steps = [operation(number, "inc", None, None, (2 * number, 2 * number + 1)) for number in range(400)]
     history = [*steps, operation(400, "read", None, 7, (1000, 1001))]
-    looks = Stretches(Counter(), history)
+    looks = SegmentChecker(Counter(), history)
     assert not looks.refute(400, 100_000)
     assert looks.steps == 0

@@ -13,7 +13,7 @@ from unambiguous import KINDS, Kind, history_of, permutable
 
 from killpoint.properties import Operation, Status
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict, method
 from killpoint.properties.specification import Refusal, State, call_of
 
@@ -43,7 +43,7 @@ def agrees(kind: Kind, history: list[Operation]) -> tuple[bool, bool]:
     parts: dict[object, list[Operation]] = {}
     for one in history:
         parts.setdefault(specification.partition(one), []).append(one)
-    searched = all(Search(specification, part).run(1 << 30) for part in parts.values())
+    searched = all(LinearizationSearch(specification, part).run(1 << 30) for part in parts.values())
     assert searched is expected, f"the search says {searched} of\n{shown(history)}"
     found = conflict(specification, history)
     if found is not None:
@@ -52,7 +52,7 @@ def agrees(kind: Kind, history: list[Operation]) -> tuple[bool, bool]:
         assert {one.id for one in found.operations} <= {one.id for one in history}
         assert len({one.id for one in found.operations}) == len(found.operations)
         judge = found.specification or specification
-        refuted = Search(judge, found.operations)
+        refuted = LinearizationSearch(judge, found.operations)
         assert refuted.run(1 << 30) is False, f"no violation: {found.why}\n{shown(found.operations)}\nof\n{shown(history)}"
     analysis = analyse(specification, history)
     assert analysis.status is (Status.VALID if expected else Status.INVALID)
@@ -97,11 +97,11 @@ def test_longer_histories_are_compared_with_the_search(which: str) -> None:
         history = history_of(kind, source, source.randrange(15, 40), width=4, lies=0.0, swaps=source.choice([0, 0, 1, 2]))
         verdict = conflict(kind.specification, history)
         assert verdict is not None
-        search = Search(kind.specification, history)
+        search = LinearizationSearch(kind.specification, history)
         expected = search.run(200_000)
         if expected is not None:
             assert expected is (not verdict.operations), shown(history)
             found[expected] += 1
         if verdict.operations:
-            assert Search(verdict.specification or kind.specification, verdict.operations).run(1 << 30) is False
+            assert LinearizationSearch(verdict.specification or kind.specification, verdict.operations).run(1 << 30) is False
     assert min(found.values()) > 20, found

@@ -23,7 +23,7 @@ from killpoint.properties import (
     Status,
 )
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict
 
 MANY = 400
@@ -109,7 +109,7 @@ def test_a_violation_among_many_is_refuted_at_once(which: str) -> None:
     found = conflict(specification, history)
     assert found is not None
     assert 0 < len(found.operations) <= most
-    search = Search(found.specification or specification, found.operations)
+    search = LinearizationSearch(found.specification or specification, found.operations)
     assert search.run(4 * len(found.operations)) is False, "a few steps for each operation"
     analysis = analyse(specification, history)
     assert (analysis.status, analysis.deepest is None) == (Status.INVALID, False)
@@ -126,7 +126,7 @@ def test_random_violations_among_many_pending_operations(which: str) -> None:
         history = history_of(kind, source, 200, width=8, pending=share, lies=0.01, swaps=2)
         found = conflict(kind.specification, history)
         if found is not None and found.operations:
-            search = Search(found.specification or kind.specification, found.operations)
+            search = LinearizationSearch(found.specification or kind.specification, found.operations)
             assert search.run(20 * len(found.operations)) is False
             refuted += 1
     assert refuted >= 6

@@ -7,7 +7,7 @@ from histories import operation
 
 from killpoint.properties import KeyValue, Linearizable, Operation, SpecificationError, Status, Value
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict
 from killpoint.properties.linearizability.specialized.result import NONE
 
@@ -83,7 +83,7 @@ VIOLATIONS: dict[str, tuple[list[Line], str, int]] = {
 def test_a_violation_is_explained_by_few_operations(which: str) -> None:
     lines, why, most = VIOLATIONS[which]
     operations = history(*lines, *LONG)
-    assert Search(KeyValue(), operations).run(1 << 20) is False
+    assert LinearizationSearch(KeyValue(), operations).run(1 << 20) is False
     found = conflict(KeyValue(), operations)
     assert found is not None
     assert 0 < len(found.operations) <= most
@@ -118,7 +118,7 @@ def test_a_key_that_is_never_empty_is_not_read_as_empty() -> None:
 )
 def test_valid_histories_pass(lines: list[Line]) -> None:
     operations = history(*lines)
-    assert Search(KeyValue(), operations).run(1 << 20) is True
+    assert LinearizationSearch(KeyValue(), operations).run(1 << 20) is True
     assert conflict(KeyValue(), operations) == NONE
 
 
@@ -156,7 +156,7 @@ def test_long_values_are_refuted_by_few_operations() -> None:
         found = conflict(KeyValue(), history(*lines, get(whole), get(wrong)))
         assert found is not None
         assert 0 < len(found.operations) <= 8
-        assert Search(found.specification or KeyValue(), found.operations).run(1000) is False
+        assert LinearizationSearch(found.specification or KeyValue(), found.operations).run(1000) is False
 
 
 def test_pending_operations_cost_nothing() -> None:

@@ -31,9 +31,9 @@ from killpoint.properties import (
     VersionedRegister,
 )
 from killpoint.properties.linearizability.checker import Linearizable, analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import method
-from killpoint.properties.models.locks import owned_by_process
+from killpoint.properties.models.locks import fill_in_lock_clients
 from killpoint.properties.models.queues import Container
 from killpoint.properties.specification import Refusal, State
 
@@ -194,7 +194,7 @@ def test_search_agrees_with_every_order(which: str) -> None:
         parts: dict[object, list[Operation]] = {}
         for one in judged:
             parts.setdefault(specification.partition(one), []).append(one)
-        searched = all(Search(specification, part).run(1 << 30) for part in parts.values())
+        searched = all(LinearizationSearch(specification, part).run(1 << 30) for part in parts.values())
         assert searched is expected, [one.describe() for one in judged]
         assert analyse(specification, history).status is (Status.VALID if expected else Status.INVALID)
         found[expected] += 1
@@ -328,9 +328,9 @@ def test_the_client_defaults_to_the_process() -> None:
         operation(0, "acquire", None, None, (0, 1), process="c1"),
         operation(1, "release", None, None, (2, 3), process="c2"),
     ]
-    assert Linearizable(OwnedMutex()).judge(owned_by_process(history)).status is Status.INVALID
+    assert Linearizable(OwnedMutex()).judge(fill_in_lock_clients(history)).status is Status.INVALID
     named = [operation(0, "acquire", "x", None, (0, 1), process="c1"), operation(1, "release", "x", None, (2, 3), process="c2")]
-    assert Linearizable(OwnedMutex()).judge(owned_by_process(named)).status is Status.VALID
+    assert Linearizable(OwnedMutex()).judge(fill_in_lock_clients(named)).status is Status.VALID
 
 
 @pytest.mark.parametrize("again", ["c1/2", "c1.2"])
@@ -344,7 +344,7 @@ def test_a_client_keeps_its_lock_after_an_unknown_outcome(specification: Specifi
             *(Invoke(2, 2.0, "c1", 1, "release"), Complete(3, 3.0, "c1", 1, outcome)),
             *(Invoke(4, 4.0, again, 2, "release"), Complete(5, 5.0, again, 2, Outcome.OK)),
         ]
-        return Linearizable(specification).judge(owned_by_process(History(events).operations)).status
+        return Linearizable(specification).judge(fill_in_lock_clients(History(events).operations)).status
 
     assert status(Outcome.INFO) is Status.VALID
     assert status(Outcome.FAIL) is Status.INVALID

@@ -18,7 +18,7 @@ from killpoint.properties import (
     UnorderedQueue,
 )
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict, method
 
 PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
@@ -218,13 +218,13 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
 def test_planted_violations_are_found_and_explained(which: str) -> None:
     specification, given, why = PLANTED[which]
     history = rows(*given)
-    assert Search(specification, history).run(1 << 30) is False, "the plant is no violation"
+    assert LinearizationSearch(specification, history).run(1 << 30) is False, "the plant is no violation"
     found = conflict(specification, history)
     assert found is not None
     assert found.operations
     assert found.why.startswith(why), found.why
     judge = found.specification or specification
-    assert Search(judge, found.operations).run(1 << 30) is False
+    assert LinearizationSearch(judge, found.operations).run(1 << 30) is False
     verdict = Linearizable(specification).judge(history)
     assert verdict.status is Status.INVALID
     assert verdict.evidence is not None

@@ -26,7 +26,7 @@ from killpoint.properties import (
 )
 from killpoint.properties.linearizability import specialized as monitors
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict, method
 from killpoint.properties.models.independent import Independent
 from killpoint.properties.specification import Call, Refusal, State
@@ -198,7 +198,7 @@ def test_sparse_or_tied_events_are_renumbered() -> None:
     assert set(found.operations) == set(apart), "these are the operations that were given"
     touching = rows(put(1, 0, 1), put(2, 1, 2), take(2, 2, 3), take(1, 3, 4))
     assert conflict(FifoQueue(), touching) is not None
-    assert Search(FifoQueue(), touching).run(1000) is False
+    assert LinearizationSearch(FifoQueue(), touching).run(1000) is False
 
 
 def test_queues_by_key_are_decided_key_by_key() -> None:

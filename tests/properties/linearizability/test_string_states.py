@@ -7,7 +7,7 @@ import pytest
 from histories import Answer, brute_force, operation, random_history
 
 from killpoint.properties import Call, KeyValue, Operation, Outcome, SpecificationError, Value
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.string_states import Prefixes
 from killpoint.properties.specification import Refusal
 
@@ -46,7 +46,7 @@ def test_compact_and_whole_states_give_the_same_verdicts(texts: list[Value], mis
         history = [one for one in history if one.outcome is not Outcome.FAIL and (missing is not None or one.function != "append")]
         store, whole = KeyValue(missing=missing), Whole(missing=missing)
         expected = brute_force(store, history)
-        small, large = Search(store, history), Search(whole, history)
+        small, large = LinearizationSearch(store, history), LinearizationSearch(whole, history)
         assert small.run(1 << 20) is large.run(1 << 20) is expected
         assert small.steps <= 2 * large.steps + 10
         found[expected] += 1
@@ -79,7 +79,7 @@ def test_every_step_matches_the_store() -> None:
 def test_an_invalid_append_raises_the_stores_error() -> None:
     history = [operation(0, "put", ("k", 5), None, (0, 1)), operation(1, "append", ("k", "x"), None, (2, 3))]
     with pytest.raises(SpecificationError, match="append joins strings, not 5 and 'x'"):
-        Search(KeyValue(), history).run(100)
+        LinearizationSearch(KeyValue(), history).run(100)
 
 
 def test_memory_is_linear_in_the_history() -> None:
@@ -91,7 +91,7 @@ def test_memory_is_linear_in_the_history() -> None:
     peaks = []
     for store in (KeyValue(), Whole()):
         tracemalloc.start()
-        assert Search(store, history).run(1 << 20) is True
+        assert LinearizationSearch(store, history).run(1 << 20) is True
         peaks.append(tracemalloc.get_traced_memory()[1])
         tracemalloc.stop()
     assert peaks[0] < 4 << 20 < 16 << 20 < peaks[1], peaks

@@ -11,7 +11,7 @@ from killpoint.checking import check
 from killpoint.properties import CasRegister, Linearizable, Operation, Register, SpecificationError, Status
 from killpoint.properties.linearizability.checker import analyse
 from killpoint.properties.models.independent import Independent
-from killpoint.properties.models.independent import keyed as is_keyed
+from killpoint.properties.models.independent import is_keyed_history as is_keyed
 from killpoint.properties.readers import ReadError
 
 

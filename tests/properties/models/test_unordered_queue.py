@@ -10,7 +10,7 @@ from histories import operation
 
 from killpoint.properties import Linearizable, Operation, Outcome, SpecificationError, Status, UnorderedQueue, Value
 from killpoint.properties.linearizability.checker import analyse
-from killpoint.properties.linearizability.search import Search
+from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized import conflict
 
 HISTORIES = effort(1_500, 20_000)
@@ -91,7 +91,7 @@ def test_specialized_checker_search_and_brute_force_agree(unique: bool, pending:
         assert found is not None or not unique, told
         assert unique or found is None or not found.operations or not expected, told
         assert found is None or bool(found.operations) is not expected, told
-        assert Search(UnorderedQueue(), history).run(1 << 30) is expected, told
+        assert LinearizationSearch(UnorderedQueue(), history).run(1 << 30) is expected, told
         assert (analyse(UnorderedQueue(), history).status is Status.VALID) is expected, told
         tally[f"{expected} {'undecided' if found is None else 'decided'}"] += 1
     assert min(sum(number for key, number in tally.items() if key.startswith(word)) for word in ("True", "False")) > 20, tally

@@ -33,5 +33,5 @@ def test_a_pasted_history_has_the_same_operations(tmp_path, form, paste):
 def test_strings_keep_their_spaces_wherever_a_block_ends(monkeypatch, block):
     monkeypatch.setattr(pasted, "BLOCK", block)
     text = '[\u00a0"a\u00a0b",\u00a0\x1b[1m"\\"\u00a0",\u200b"\\\\",\u00a0"\u00e9"]' * 3
-    cleaned = pasted.Cleaned(io.BufferedReader(io.BytesIO(text.encode()))).read()
+    cleaned = pasted.CleanedStream(io.BufferedReader(io.BytesIO(text.encode()))).read()
     assert cleaned.decode() == '[ "a\u00a0b", "\\"\u00a0","\\\\", "\u00e9"]' * 3

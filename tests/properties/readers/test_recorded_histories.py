@@ -10,7 +10,7 @@ from killpoint.checking import CHECKERS, UnknownModelError, check, models
 from killpoint.properties import Complete, History, HistoryError, Incident, Invoke, Observe, Outcome, Status
 from killpoint.properties.readers import ReadError, encode_history, read_history, write_history
 from killpoint.properties.readers.files import decode
-from killpoint.properties.readers.pasted import Cleaned
+from killpoint.properties.readers.pasted import CleanedStream
 
 LOG = b"""INFO  jepsen.core - starting
 INFO  jepsen.util - 0\t:invoke\t:write\t3
@@ -226,8 +226,8 @@ def test_a_large_file_of_something_else_is_refused_before_half_of_it_is_read(tmp
         file.write(beginning + junk * (2_000_000 // len(junk)))
         file.truncate(200_000_000)
     counts = []
-    readinto = Cleaned.readinto
-    monkeypatch.setattr(Cleaned, "readinto", lambda self, buffer: counts.append(readinto(self, buffer)) or counts[-1])
+    readinto = CleanedStream.readinto
+    monkeypatch.setattr(CleanedStream, "readinto", lambda self, buffer: counts.append(readinto(self, buffer)) or counts[-1])
     with pytest.raises(ReadError):
         read_history(path)
     assert sum(counts) < 100_000_000

@@ -11,11 +11,11 @@ from killpoint import Client, Scenario, operation
 from killpoint.properties.history import Incident
 from killpoint.sim.faults import every
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
-from killpoint.sim.mix import drawn
+from killpoint.sim.mix import draw_from_mix
 from killpoint.sim.noise import keyed_integer
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import Session
-from killpoint.sim.validation import validated
+from killpoint.sim.validation import first_scenario_problem
 
 
 async def node(version, host):
@@ -185,7 +185,7 @@ def test_invalid_versions_and_spares_are_reported():
         "the program of 'n7' is an `async def`": {"spares": {"n7": "node"}, "versions": {}},
     }
     for said, attributes in kinds.items():
-        assert said in str(validated(type("Wrong", (Fleet,), attributes)))
+        assert said in str(first_scenario_problem(type("Wrong", (Fleet,), attributes)))
 
 
 def test_a_run_with_all_fault_kinds_is_deterministic():
@@ -196,7 +196,7 @@ def test_a_run_with_all_fault_kinds_is_deterministic():
         begun = Session(Fleet, budget="unlimited", seed=3)
         random = Random(keyed_integer(3, "all"))
         for number in range(120):
-            begun.apply(Inject(number / 20, drawn(random.choice(kinds), random, cast)))
+            begun.apply(Inject(number / 20, draw_from_mix(random.choice(kinds), random, cast)))
             begun.apply(Call(number / 20, "c1", "ask", {"host": "n1"}))
         return begun.finish()
 

@@ -16,7 +16,7 @@ from killpoint.sim.clock import EPOCH
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.faults import Corrupt, Kill, MisdirectedWrite, Pause, PowerLoss, TruncatedFile
 from killpoint.sim.mix import Cast
-from killpoint.sim.net.corruption import corrupted
+from killpoint.sim.net.corruption import corrupt_value
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -41,14 +41,14 @@ def shape(value):
 @STEADY
 @given(VALUES, st.integers(0, 2**32))
 def test_corruption_keeps_the_shape_and_changes_at_most_one_part(value, number):
-    other = corrupted(value, number)
+    other = corrupt_value(value, number)
     assert shape(other) == shape(value)
-    assert corrupted(value, number) == other
+    assert corrupt_value(value, number) == other
 
 
 @pytest.mark.parametrize("value", [True, 5, 2.5, "abc", b"abc", (1, "a"), {"k": 1}])
 def test_corruption_changes_nonempty_values(value):
-    assert all(corrupted(value, number) != value for number in range(64))
+    assert all(corrupt_value(value, number) != value for number in range(64))
 
 
 def test_a_deterministic_fraction_of_messages_is_corrupted():

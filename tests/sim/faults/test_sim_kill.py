@@ -8,7 +8,7 @@ import trio
 from sim_worlds import at_boundary, gossip, idle, open_world
 
 from killpoint.sim.fault import ANY
-from killpoint.sim.targeting import Armed
+from killpoint.sim.targeting import ArmedFault
 
 BOUNDARIES = ("send", "deliver", "disk", "disk:write", "disk:fsync", "middle")
 
@@ -332,7 +332,7 @@ def test_a_role_is_struck_at_its_holders_boundary():
             struck.append((world.now, world.resolve("leader").name))
             world.kill(world.resolve("leader"))
 
-        armed = Armed(0, "tick", "leader", "", 3, strike)
+        armed = ArmedFault(0, "tick", "leader", "", 3, strike)
         for machine in world.machines.values():
             machine.arm(armed)
         world.advance(1)
@@ -352,7 +352,7 @@ def test_a_boundary_in_a_phase_is_crossed_only_in_that_phase():
 
     with open_world(program) as world:
         struck = []
-        world.machines["n1"].arm(Armed(0, "tick", None, "election", 2, lambda: struck.append(world.now)))
+        world.machines["n1"].arm(ArmedFault(0, "tick", None, "election", 2, lambda: struck.append(world.now)))
         world.advance(1)
         assert struck == [pytest.approx(0.4)]
 
@@ -364,7 +364,7 @@ def test_the_target_any_is_the_host_that_hit_the_boundary():
         await trio.sleep_forever()
 
     with open_world(program, program, program) as world:
-        armed = Armed(0, "tick", None, "", 1, lambda: world.kill(world.resolve(ANY)))
+        armed = ArmedFault(0, "tick", None, "", 1, lambda: world.kill(world.resolve(ANY)))
         for machine in world.machines.values():
             machine.arm(armed)
         world.advance(1)
@@ -381,8 +381,8 @@ def test_the_first_armed_fault_wins_a_shared_boundary():
     with open_world(program) as world:
         struck = []
         machine = world.machines["n1"]
-        machine.arm(Armed(1, "disk", None, "", 1, lambda: struck.append(("disk", world.now))))
-        machine.arm(Armed(0, "disk:write", None, "", 1, lambda: struck.append(("write", world.now))))
+        machine.arm(ArmedFault(1, "disk", None, "", 1, lambda: struck.append(("disk", world.now))))
+        machine.arm(ArmedFault(0, "disk:write", None, "", 1, lambda: struck.append(("write", world.now))))
         world.advance(1)
         assert struck == [("write", pytest.approx(0.1)), ("disk", pytest.approx(0.2))]
         assert not machine.armed

@@ -12,11 +12,11 @@ from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
-from killpoint.sim.disk.errors import DiskTrouble, DiskTroubles
+from killpoint.sim.disk.errors import ActiveDiskEffects, DiskEffect
 from killpoint.sim.faults import Delay, Duplicate, Hold, Loss, Reorder, Throttle
 from killpoint.sim.faults.packet import packets
 from killpoint.sim.mix import Cast
-from killpoint.sim.net.link_effects import LinkTrouble, Trouble
+from killpoint.sim.net.link_effects import ActiveLinkEffects, LinkEffect
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -285,9 +285,9 @@ def test_each_fault_breaks_a_system_that_assumes_its_absence(kind):
 
 def test_combined_delays_are_equal_on_every_python():
     """`sum` of floats rounds differently from 3.12 on; `fsum` rounds once."""
-    link, disk = LinkTrouble(Noise()), DiskTroubles()
+    link, disk = ActiveLinkEffects(Noise()), ActiveDiskEffects()
     for seconds in (0.1, 0.2, 0.3):
-        link.add(Trouble(delay=seconds))
-        disk.add(DiskTrouble(slow=seconds))
+        link.add(LinkEffect(delay=seconds))
+        disk.add(DiskEffect(slow=seconds))
     assert (link.delay, disk.slow) == (0.6, 0.6)
     assert 0.1 + 0.2 + 0.3 != 0.6

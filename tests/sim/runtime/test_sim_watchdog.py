@@ -331,7 +331,7 @@ def test_ctrl_c_goes_to_the_caller_of_the_world(where):
 
 BROKEN_OFF = """
 import sys
-from killpoint.sim.runtime.watchdog import NeverYieldsError, break_off, watchdog
+from killpoint.sim.runtime.watchdog import NeverYieldsError, call_and_interrupt, watchdog
 from killpoint.sim.world import World
 
 def spins():
@@ -351,7 +351,7 @@ if sys.argv[1] == "slice":
     world.bury()
 else:
     try:
-        break_off(spins)
+        call_and_interrupt(spins)
     except NeverYieldsError:
         broken.append(True)
 calls = []
