@@ -63,7 +63,8 @@ def generate_faults() -> Iterator[str]:
     yield from ("## Mixes", "", "A scenario joins these functions of `killpoint.faults` with `|`.", "")
     members = [(name, getattr(faults, name)) for name in sorted(faults.__all__)]
     mixes = [(name, mix) for name, mix in members if inspect.isfunction(mix) and mix.__annotations__.get("return") == "FaultMix"]
-    yield from format_table(("mix", "draws"), ((f"`{name}`", (inspect.getdoc(mix) or "").partition("\n\n")[0]) for name, mix in mixes))
+    summaries = {name: (inspect.getdoc(mix) or "").partition("\n\n")[0].removeprefix("Return a mix of ") for name, mix in mixes}
+    yield from format_table(("mix", "draws"), ((f"`{name}`", summary) for name, summary in summaries.items()))
     yield from ("## Kinds", "", "Schedule files and `--faults` use these names.", "")
     for name, kind in sorted(faults.Fault.registry.items()):
         if kind.__module__.startswith("killpoint.sim."):

@@ -1,4 +1,6 @@
-"""Hypothesis strategies for use with `@given`::
+"""Hypothesis strategies for use with `@given`.
+
+For example::
 
     @settings(deadline=None)
     @given(schedules(Store))

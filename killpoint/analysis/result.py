@@ -111,10 +111,10 @@ class Sample:
         size = format_count(len(runs), "run") + (f" of {self.requested:,} (interrupted)" if self.interrupted else "")
         statuses = ", ".join(f"{(runs['status'] == status).sum():,} {status}" for status in ("valid", "invalid", "unknown"))
         load = "" if self.load is None else f" at {self.load:g} calls/s"
+        operations = format_count(len(self.operations), "operation")
         lines = [
             f"{name}, seed {plan.seed}: {size}; {statuses}",
-            f"{format_count(len(self.operations), 'operation')}{load} ("
-            f"{runs['ok'].sum():,} ok), {format_count(len(self.skipped), 'call')} skipped",
+            f"{operations}{load} ({runs['ok'].sum():,} ok), {format_count(len(self.skipped), 'call')} skipped",
             f"{format_count(runs['faults'].sum(), 'fault')}, {runs['duration'].sum():,.0f} virtual seconds",
         ]
         for (prop, kind), group in runs[runs["failed"]].fillna({"kind": ""}).groupby(["property", "kind"]):
