@@ -193,7 +193,7 @@ def _capture_host(machine: Machine) -> HostState:
 
 
 def _files(disk: DiskImage) -> dict[str, FileState]:
-    """Every file that there is, or would be after a power loss, sorted."""
+    """Return the current and the durable content of each file, sorted by path.  Include files that exist in only one of the two states."""
     files, durable = disk.files(), disk.durable()
     return {path: FileState(disk.read(path) if path in files else None, durable.get(path)) for path in sorted({*files, *durable})}
 

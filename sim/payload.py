@@ -111,7 +111,10 @@ def _is_immutable(value: Value) -> bool:
 
 
 def _fields_to_check(kind: type) -> tuple[str, ...] | None:
-    """Return the fields that are not annotated as scalars, or None if the type is not frozen."""
+    """Return the fields whose values must be checked for immutability, or None if the type is not a supported immutable one.
+
+    An enum has no such fields, and a named tuple has all its fields.  A frozen struct or dataclass has those not annotated as scalars.
+    """
     if issubclass(kind, Enum):
         return ()
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):

@@ -396,7 +396,10 @@ class Shrinker(CandidateRunner):
             self._try(self._now.replace(actions=busy, calm_at=max(round(actions[-1].at + LINGER, 6), self._now.calm_at)))
 
     def _weaken_power_losses(self) -> None:
-        """In a short schedule, replace each power loss that lost nothing with a kill.  This runs early in case time runs out."""
+        """Try a kill in place of each power loss that lost no data, if the schedule has at most `READABLE` actions.
+
+        This pass runs early, so that it is done even if shrinking reaches its time limit.
+        """
         for place, action in enumerate(self._now.actions if len(self._now.actions) <= READABLE else ()):
             strike = self._strike(place)
             if isinstance(action, Inject) and isinstance(action.fault, PowerLoss) and strike is not None and _lost_nothing(strike):

@@ -408,7 +408,10 @@ def _describe_missing(known: Iterable[str], operations: Iterable[Operation]) -> 
 
 
 def _suggest_models(operations: Iterable[Operation], asked: str, *, some: bool = False) -> str:
-    """Suggest other models for these operations.  With `some`, do not suggest writing a model if none fits."""
+    """Return a hint that names the models, other than `asked`, that fit the functions of these operations.
+
+    If none fits, the hint suggests writing a model.  With `some`, it only asks whether `asked` is the right model.
+    """
     functions = [*dict.fromkeys(operation.function for operation in operations)]
     fit = [name for name in fitting(functions) if name != asked]
     if not fit and not some:

@@ -60,9 +60,12 @@ def tallies_of(
     stop: Callable[[], bool] = lambda: False,
     found: Counter[str] | None = None,
 ) -> Generator[tuple[int, Tally], None, bool]:
-    """Yield the number and tally of schedules `first` to `examples - 1` in order, until `stop` returns True.
+    """Run schedules `first` to `examples - 1` in the pool, and yield (schedule number, tally) in order.
 
-    Return True if the next schedule failed or raised, so that the caller must rerun it.  The workers' profile samples are added to `found`.
+    End early at a failure or when `stop` returns True.  Add the workers' profile samples to `found`.
+
+    Returns:
+        True if a schedule failed or a batch raised.  The caller must then rerun from the first schedule that was not yielded.
     """
     rows = ((start, min(start + BATCH_SIZE, examples)) for start in range(first, examples, BATCH_SIZE))
     for start, batch in batches(pool, campaign, rows, stop, in_order=True):

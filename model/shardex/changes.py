@@ -56,7 +56,10 @@ class Changes:
         return self._room.take(slice(end))
 
     def _update_parts(self, view: View, removed: NDArray[np.uint64], added: Rows) -> tuple[Part, ...]:
-        """Return the view's shards with the transaction's removals marked.  Only shards whose filter matches are read."""
+        """Return the view's shards, with the postings that a transaction removes or replaces marked as removed.
+
+        A shard is read only if its Bloom filter may contain one of the transaction's documents.
+        """
         likely = view.cells.filters.may_hold(np.concatenate([removed, added.documents]))
         parts = list(view.parts)
         for at in np.flatnonzero(likely.any(axis=1)).tolist():

@@ -360,7 +360,7 @@ class CompactionForgetsLateCommits(StatehouseScenario):
         """An engine whose log drops commits made during compaction."""
 
         class log_type(SimulatedLog):  # noqa: N801
-            """A log that lists the transactions to keep too early."""
+            """A log that forgets the transactions committed between the start of `archive` and `cut`."""
 
             _kept: tuple[Transaction, ...] = ()
 

@@ -17,8 +17,8 @@ __all__ = ["CheckListener", "CheckScope", "Interrupted", "check_watcher"]
 class Interrupted(BaseException):
     """Raised by an `expired` callback or a signal handler to end a check.  The message gives the reason.
 
-    It is not an `Exception`, so a specification's `except Exception` cannot swallow it.  The code that handles it sets `heard`, which
-    prevents further interrupts.  Otherwise one could discard the result while the search's memory is freed, which can take seconds.
+    It is not an `Exception`, so a specification's `except Exception` cannot swallow it.  The code that catches it sets `heard` to
+    prevent further interrupts.  Freeing the search's memory can take seconds, and a second interrupt in that time would discard the result.
     """
 
     heard = False

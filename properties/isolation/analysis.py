@@ -135,9 +135,12 @@ def analyse(
 
 
 def _check_other_levels(history: Transactions, suspects: Sequence[int], level: str | None, *, weak: bool) -> tuple[list[str], list[str]]:
-    """Record the anomalies that the dependency graph alone does not show.  Return the undecided levels and the unchecked levels.
+    """Add to `history.findings` the anomalies that the dependency graph alone does not show.
 
-    `suspects` are the nodes that may lie on a dependency cycle.
+    `suspects` are the nodes that may lie on a dependency cycle.  Without `weak`, only the cycles through forced edges are searched for.
+
+    Returns:
+        The isolation levels whose search was inconclusive, and those that were skipped because `level` does not need them.
     """
     findings = history.findings
     out = frozenset(ruled_out(findings.counts))

@@ -94,10 +94,12 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
 
 
 def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) -> None:
-    """Check operations that have no recorded value.  A completed transaction among them becomes an empty one.
+    """Require a known outcome (`ok` or `fail`) of the operations in `slots`, which have no recorded value.
+
+    If they are transactions, replace each missing argument with an empty transaction.
 
     Raises:
-        ValueError: One of them has an unknown outcome.
+        ValueError: An operation has an unknown outcome, so it may have written anything.
     """
     known = {slot for slot, kind in zip(columns.slots, columns.kinds, strict=True) if kind in (OK, FAIL) and slot in slots}
     for slot in sorted(known):

@@ -37,7 +37,7 @@ class Write(msgspec.Struct, gc=False):
 
 
 class Node:
-    """The base class of all kinds of inode.  Times are seconds since 1970."""
+    """The base class of all kinds of inode.  `accessed`, `modified` and `changed` are seconds since 1970."""
 
     links = 0
     owner = group = 0

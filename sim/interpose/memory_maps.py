@@ -137,7 +137,7 @@ class HostMap(mmap.mmap):
         self.tell()
 
     def close(self) -> None:
-        """Unmap.  The stores stay in the file, unsynced."""
+        """Unmap the file.  Data written through a shared map stays in the file, but is not synced."""
         stores = self._mapping.stores(self)
         super().close()
         self._release(stores)

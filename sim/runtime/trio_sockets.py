@@ -157,7 +157,8 @@ def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # 
     """Create a socket on `machine`.
 
     Raises:
-        OSError: The family or type is not supported.
+        OSError: The family or type is known to the `socket` module, but is not simulated.
+        ValueError: The `socket` module does not know the family or type.
     """
     blocking, type = not type & _NONBLOCK, type & ~(_NONBLOCK | _CLOEXEC)  # noqa: A001
     if family not in (stdlib.AF_INET, stdlib.AF_INET6) or type not in (stdlib.SOCK_STREAM, stdlib.SOCK_DGRAM):

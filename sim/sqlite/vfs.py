@@ -150,7 +150,7 @@ class SimFile:
         return 0
 
     def xClose(self) -> None:  # noqa: N802
-        """Release the locks and close the file."""
+        """Release the locks and close the file.  Delete it if it was opened as delete-on-close."""
         self._locks.release(self, _NONE)
         self._files.close(self._descriptor)
         if self._delete:

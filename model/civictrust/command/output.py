@@ -24,9 +24,9 @@ def count(number: int, noun: str) -> str:
 
 
 def show(options: Namespace, document: Mapping[str, object], text: str | Sequence[str]) -> None:
-    """Print `document` with --json, and otherwise `text`, escaped.
+    """Print `document` as JSON if --json was given.  Otherwise print `text`, and escape each of its lines.
 
-    Pass a list of lines if the text contains a name.  A line end inside the name then cannot start a line of its own.
+    If the text includes untrusted input, such as a name, pass a list of lines.  A newline in that input is then escaped too.
     """
     if options.json:
         # Print bytes (keys, digests and signatures) in hexadecimal.
