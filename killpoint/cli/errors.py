@@ -10,7 +10,7 @@ _ERRORS = {
     "checking": ("ReadError", "UnknownModelError"),
     "cli.arguments": ("UsageError",),
     "explore.catalog": ("UnknownScenarioError",),
-    "explore.crashes.results": ("KeptError",),
+    "explore.crashes.results": ("SweepStateError",),
     "explore.campaign.executors": ("PoolError",),
     "explore.campaign.results": ("ResultsError",),
     "explore.states": ("StateError",),

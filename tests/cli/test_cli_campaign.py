@@ -109,7 +109,7 @@ def test_a_newer_file_is_refused(killpoint: Killpoint, folder: Path) -> None:
     base = sqlite3.connect(folder / "found.db")
     base.execute("PRAGMA user_version = 2")
     base.close()
-    assert "use a newer one" in killpoint("campaign", "found.db").err
+    assert "upgrade Killpoint" in killpoint("campaign", "found.db").err
 
 
 # -- a cluster --------------------------------------------------------------------------------------

@@ -140,7 +140,7 @@ def test_a_progress_bar_appears_on_a_terminal_and_is_removed(folder: Path) -> No
     code = (
         "import sys, killpoint.cli.read_progress as reading\n"
         "reading.PATIENCE = -1.0\n"
-        "with reading.Reading(quiet=False) as told:\n"
+        "with reading.ReadProgress(quiet=False) as told:\n"
         "    told(1_000_000, 20_000_000); told(15_000_000, 20_000_000); told(20_000_000, 20_000_000); told(20_000_000, 20_000_000)"
     )
     ours, theirs = pty.openpty()
@@ -161,7 +161,7 @@ def test_steps_after_a_long_read_are_reported(folder: Path) -> None:
         "import sys, killpoint.cli.read_progress as reading\n"
         "reading.LONG = -1.0\n"
         "for quiet in (False, True):\n"
-        "    with reading.Reading(quiet=quiet) as told:\n"
+        "    with reading.ReadProgress(quiet=quiet) as told:\n"
         "        told(1_000_000, 20_971_520); told(20_971_520, 20_971_520); told(20_971_520, 20_971_520)"
     )
     piped = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True, cwd=folder, timeout=60, text=True)

@@ -147,7 +147,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
 
 
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("killpoint.cli.explore.Pulse", partial(ProgressLog, seconds=1e-9))
+    monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = ended.err.splitlines()
     assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults injected", lines[0])
@@ -322,7 +322,7 @@ def test_the_module_can_be_run(folder: Path) -> None:
 def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "partition,kill")
     assert "partition cannot strike, as " in ended.err
-    assert "flap and swizzle cut a host off" in ended.err
+    assert "use flap or swizzle to cut a host off" in ended.err
     assert "kill cannot" not in ended.err
 
 

@@ -126,7 +126,7 @@ def test_times_are_read_in_the_units_that_people_write(text: str | float, second
 
 @pytest.mark.parametrize("text", ["", "soon", "3 h", "-1", "1e3", -1.0, float("nan"), float("inf")])
 def test_an_invalid_time_is_refused(text: str | float) -> None:
-    with pytest.raises(ValueError, match="no time"):
+    with pytest.raises(ValueError, match="not a time"):
         parse_time(text)
 
 

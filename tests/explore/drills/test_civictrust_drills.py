@@ -75,7 +75,7 @@ def test_a_stolen_key_is_replaced_even_if_the_operator_is_interrupted(interrupte
 def test_a_stolen_key_that_still_signs_fails_the_key_compromise_drill() -> None:
     result = KeyCompromiseRunbook(mutant="revocation-off-by-one", seed=1).start_issuance(20).steal_key("registry").wait_and_verify()
     assert not result.passed
-    assert "behind" in {check.name: check.said for check in result.report.checks}["the stolen key signs nothing behind its revocation"]
+    assert ", after " in {check.name: check.said for check in result.report.checks}["the stolen key signs nothing behind its revocation"]
 
 
 def test_a_checkpoint_is_restored_on_empty_hosts() -> None:
