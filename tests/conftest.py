@@ -62,9 +62,13 @@ def worlds_of_a_test_are_buried() -> Iterator[None]:
     yield from _buried()
 
 
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """What explores a system takes longest, so it comes first: at the end one worker would wait for the other."""
-    items.sort(key=lambda item: item.get_closest_marker("invariants") is None)
+    """Mark the tests of real processes as slow.  Run the explorations first, so that no worker is left with a long test at the end."""
+    for item in items:
+        if item.get_closest_marker("real_processes") is not None:
+            item.add_marker(pytest.mark.slow)
+    items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -6,9 +6,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "analyze-runs.md"
 
 
+@pytest.mark.slow
 def test_the_examples_run_in_an_empty_folder(tmp_path: Path) -> None:
     blocks = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
     (tmp_path / "tickets.py").write_text("\n".join([*blocks, "print(killpoint.check(run.history, tickets_rise))"]), encoding="utf-8")

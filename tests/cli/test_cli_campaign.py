@@ -16,6 +16,8 @@ from cli_runs import REGISTER, Killpoint
 from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.campaign.results import Results
 
+pytestmark = pytest.mark.real_processes
+
 
 def test_a_campaign_goes_on_after_failures_and_groups_them(killpoint: Killpoint, folder: Path) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 60, "--results", "found.db")

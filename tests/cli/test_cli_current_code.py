@@ -19,6 +19,8 @@ from killpoint.explore.campaign.batch import Batch, Campaign
 from killpoint.explore.campaign.results import Results, ResultsError
 from killpoint.explore.campaign.sources import LocalSources, ModuleSource
 
+pytestmark = pytest.mark.real_processes
+
 SCENARIO = """
 from killpoint import Scenario, operation, unique
 from killpoint.properties import Linearizable, Register

@@ -69,6 +69,7 @@ def test_json_is_one_document_and_nothing_else(killpoint: Killpoint) -> None:
     assert filed.failure.digest == failure["digest"]
 
 
+@pytest.mark.slow
 def test_the_same_seed_finds_the_same_failure(killpoint: Killpoint) -> None:
     def found(out: str) -> object:
         failure = killpoint("explore", REGISTER, "--seed", 4, "--json", "--out", out).document["failure"]
@@ -78,6 +79,7 @@ def test_the_same_seed_finds_the_same_failure(killpoint: Killpoint) -> None:
     assert found("one") == found("other")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "code"), [(REGISTER, 1), ("explore_scenarios.py:OneServer", 0)])
 def test_several_processes_find_the_same(killpoint: Killpoint, scenario: str, code: int) -> None:
     def told(jobs: int) -> str:
@@ -88,6 +90,7 @@ def test_several_processes_find_the_same(killpoint: Killpoint, scenario: str, co
     assert told(2) == told(1)
 
 
+@pytest.mark.slow
 def test_a_mutant_is_explored_and_named_in_the_file(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--out", "found")
     assert ended.code == 1
@@ -128,6 +131,7 @@ class HalfGone(Scenario):
 """
 
 
+@pytest.mark.slow
 def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--examples", 50
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
@@ -164,6 +168,7 @@ def test_a_line_of_progress_comes_once_in_a_while(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().err == "".join(f"exploring {second}/1,000: fine\n" for second in (3, 8, 13, 18, 23))
 
 
+@pytest.mark.slow
 def test_a_budget_holds_for_all_schedules(killpoint: Killpoint) -> None:
     killpoint("explore", REGISTER, "--budget", "unlimited")
     (path,) = Path(".killpoint").iterdir()
@@ -279,6 +284,7 @@ def test_ctrl_c_stops_an_endless_check(killpoint: Killpoint) -> None:
     assert ended.out.endswith("--start 0\n"), "the undecided schedule is not skipped"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_an_endless_check_is_unknown_and_the_campaign_continues(killpoint: Killpoint, monkeypatch, jobs: int) -> None:
     monkeypatch.setenv("KILLPOINT_JUDGING", "0.01")

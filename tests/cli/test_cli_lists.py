@@ -302,6 +302,7 @@ def test_determinism_of_an_honest_scenario_is_exit_code_0(killpoint: Killpoint) 
     assert "5 schedules in two processes under different hash seeds, the second in reverse order: 0 differing digests." in ended.out
 
 
+@pytest.mark.slow
 def test_a_leak_is_exit_code_1_with_the_first_event_and_the_attribute(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     remembered = cache(check_determinism)  # a dozen processes tell the same story in words and as a document
     monkeypatch.setattr(determinism, "check_determinism", lambda scenario, *, schedules, **_: remembered(scenario, schedules=schedules))

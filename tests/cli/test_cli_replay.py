@@ -48,6 +48,7 @@ def test_a_replay_prints_events_schedule_verdict_and_comparison(killpoint: Killp
     assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-1])
 
 
+@pytest.mark.slow
 def test_a_saved_failure_is_the_same_and_the_identical_run(killpoint: Killpoint, found: Path) -> None:
     ended = killpoint("replay", found)
     assert ended.code == 1
@@ -110,6 +111,7 @@ def test_json_holds_verdicts_strikes_and_operations(killpoint: Killpoint) -> Non
     assert [operation["function"] for operation in operations] == ["write", "read"]
 
 
+@pytest.mark.slow
 def test_a_replay_works_from_another_folder(killpoint: Killpoint, found: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = found.resolve()
     Path("deeper").mkdir()
@@ -184,6 +186,7 @@ class Fragile(explore_scenarios.Forgetful):
 '''
 
 
+@pytest.mark.slow
 def test_a_fault_that_the_scenario_defines_is_known_before_its_schedule_is_read() -> None:
     Path("fragile.py").write_text(OWN_FAULT)
 

@@ -50,6 +50,7 @@ def test_shrinking_that_used_up_its_runs_says_so_and_can_go_on(killpoint: Killpo
     assert "to 3 (" in killpoint("shrink", path).out
 
 
+@pytest.mark.slow
 def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     killpoint("shrink", saved())
     (path,) = Path().glob("long-*.json")

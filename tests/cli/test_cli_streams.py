@@ -22,6 +22,7 @@ def shell(folder: Path, command: str, **environment: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_unwritable_output_gets_a_short_error(command: str, tmp_path: Path) -> None:
     code, told = shell(tmp_path, f"killpoint {command} >&-")

@@ -22,6 +22,7 @@ def test_runs_that_depend_on_their_schedules_alone_do_not_differ() -> None:
     assert heard == list(range(1, 25))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reference", "cause", "leak"),
     [
@@ -57,6 +58,7 @@ def test_a_planted_divergence_is_caught_and_explained(reference: str, cause: str
     assert [line for line in lines if line.strip() == found.left_stack[-1]]
 
 
+@pytest.mark.slow
 def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Some libraries cache whether IPv6 is available in this way."""
     planted = (PLANTED / "cached_function.py").read_text()
@@ -74,6 +76,7 @@ def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypat
     assert [text.partition(":")[0] for text in found.leaked] == ["using.seen", "probing.has_ipv6", "probing.seen"]
 
 
+@pytest.mark.slow
 def test_another_interpreter_runs_the_second_half_and_is_named_if_it_matters() -> None:
     python = Path(sys.executable)
     assert check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=3, python=python).differing == ()

@@ -134,6 +134,7 @@ def test_a_cluster_takes_the_model_from_its_argument_or_its_scenario():
         Cluster(type("OnXfs", (Replacer,), {"persistence": "xfs"}))
 
 
+@pytest.mark.slow
 def test_explore_reports_the_check_and_searches_under_the_chosen_model(tmp_path, capsys):
     command = ["explore", f"{__file__}:Replacer", "--out", str(tmp_path), "--json"]
     assert main([*command, "--examples", "30"]) == 1
@@ -145,6 +146,7 @@ def test_explore_reports_the_check_and_searches_under_the_chosen_model(tmp_path,
     assert "has results with the persistence ext4" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_test_reports_the_check_and_drops_saved_failures_of_a_weaker_model(tmp_path, monkeypatch):
     with use(ExploreOptions(examples=30, folder=tmp_path)):
         with pytest.raises(PropertyFailedError, match="Does not occur under ext4 at this point"):

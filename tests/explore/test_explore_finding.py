@@ -120,6 +120,7 @@ def ended_while_shrinking(folder: Path, way: str, end: signal.Signals) -> tuple[
     return process.returncode, line, said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "end"), [("explore", signal.SIGKILL), ("pytest", signal.SIGTERM), ("pytest", signal.SIGKILL)])
 def test_a_process_that_is_ended_while_it_shrinks_leaves_a_file_that_fails_again(tmp_path: Path, way: str, end: signal.Signals) -> None:
     code, line, _ = ended_while_shrinking(tmp_path, way, end)
@@ -133,6 +134,7 @@ def test_a_process_that_is_ended_while_it_shrinks_leaves_a_file_that_fails_again
     assert record.digest == filed.failure.digest
 
 
+@pytest.mark.slow
 def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path) -> None:
     code, _, said = ended_while_shrinking(tmp_path, "explore", signal.SIGTERM)
     assert code == 1

@@ -104,6 +104,7 @@ def test_the_failing_schedule_is_saved_under_the_names_of_test_and_run() -> None
     assert list(Path(".killpoint").iterdir()) == [failed.path]
 
 
+@pytest.mark.slow
 def test_the_seed_decides_what_is_drawn() -> None:
     def found(seed: int, folder: str) -> Schedule:
         return codec.read(failure(machine(ReplicatedRegister), ExploreOptions(seed=seed, folder=Path(folder))).path).schedule

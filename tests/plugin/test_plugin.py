@@ -108,6 +108,7 @@ def test_replay_commands_are_shown_even_without_tracebacks(project: pytest.Pytes
     assert failing_line(result)[0] == "test_example.py::TestRegister"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [(), ("-n", "1")], ids=repr)
 def test_the_summary_has_one_line_where_pytest_cuts_none_short(
     project: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...]
@@ -130,6 +131,7 @@ def saved(project: pytest.Pytester, place: str, scenario: str = "replicated_regi
     codec.write(project.path / place, Schedule(scenario, seed=1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [(), ("-k", "something_else"), ("-n", "1")], ids=repr)
 def test_saved_schedules_that_no_test_replays_are_named_without_failing(project: pytest.Pytester, how: tuple[str, ...]) -> None:
     project.makepyfile(test_example=EXAMPLE.replace("TestRegister", "TestRenamed"))
@@ -169,6 +171,7 @@ def test_a_malformed_scenario_is_refused_when_its_machine_is_created(project: py
     assert "validation.py" not in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_the_same_seed_finds_the_same_and_a_line_to_paste_appears_under_xdist(project: pytest.Pytester) -> None:
     first = failing_line(project.runpytest_inprocess("--killpoint-seed=7"))
     for path in (project.path / ".killpoint").iterdir():
@@ -178,6 +181,7 @@ def test_the_same_seed_finds_the_same_and_a_line_to_paste_appears_under_xdist(pr
     assert failing_line(result) == first
 
 
+@pytest.mark.slow
 def test_a_seed_is_chosen_and_shown(project: pytest.Pytester) -> None:
     def shown() -> str:
         result = project.runpytest_subprocess("--collect-only", "--hypothesis-profile=default")  # the `ci` profile fixes the seed
@@ -343,6 +347,7 @@ def test_projects_that_do_not_use_killpoint_do_not_pay_for_it() -> None:
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
+@pytest.mark.slow
 def test_runs_that_differ_in_another_process_fail_the_test_that_asks(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     planted = Path(__file__).resolve().parents[1] / "explore" / "planted"
     for name in ("set_of_strings", "module_counter"):
@@ -367,6 +372,7 @@ def test_a_machine_where_a_test_is_meant_is_an_error_that_says_what_to_write(pro
     result.assert_outcomes(errors=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [

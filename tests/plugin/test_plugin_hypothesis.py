@@ -25,6 +25,7 @@ def write_test(project, body):
     (project.path / "sub" / "test_it.py").write_text(HEAD + body)
 
 
+@pytest.mark.slow
 def test_a_profile_a_seed_and_statistics_are_honoured(project):
     project.makeconftest("from hypothesis import settings\nsettings.register_profile('few', max_examples=7, deadline=900)")
     write_test(project, "TestA = machine(Correct).TestCase\nclass B(ClusterMachine):\n    scenario = Correct\nTestB = B.TestCase")
@@ -38,6 +39,7 @@ def test_a_profile_a_seed_and_statistics_are_honoured(project):
     assert text.count("new situations") == 2
 
 
+@pytest.mark.slow
 def test_the_seed_is_in_quiet_output_and_junit_and_the_replay_line_works_from_other_folders(project, monkeypatch):
     write_test(project, "TestStale = machine(StaleReads).TestCase")
     text = project.runpytest_subprocess("-q", "--junitxml=report.xml").stdout.str()
@@ -73,6 +75,7 @@ def test_a_cluster_that_a_test_leaves_open_is_checked_and_saved(project):
     assert "cluster.py" not in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_a_schedule_whose_faults_are_no_longer_injected_is_reported(project):
     script = "c = Cluster(Correct); c.kill('n1', at='before-store'); c.start('write'); c.finish(); c.save('tests/schedules/kept.json')"
     (project.path / "sub" / "make.py").write_text(HEAD + script)

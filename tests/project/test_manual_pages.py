@@ -37,6 +37,7 @@ def shell(tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/tutorial/key-compromise.md"
     paste(page)
@@ -50,6 +51,7 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
     assert "unknown" not in fixed.stdout
 
 
+@pytest.mark.slow
 def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell):
     page = "docs/reference/file-system.md"
     paste(page)
@@ -60,6 +62,7 @@ def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell)
         assert [line for line in shown if line != "..." and line not in done.stdout] == []
 
 
+@pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/read-a-crash-report.md"
     paste(page)
@@ -76,6 +79,7 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     assert shell(command.removeprefix("$ ")).returncode == 0
 
 
+@pytest.mark.slow
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     paste("docs/tutorial/first-bug.md", *blocks("docs/tutorial/first-bug.md", "python")[1:3])
     paste("docs/how-to/pytest-and-ci.md")
@@ -84,6 +88,7 @@ def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     assert " 5 passed" in done.stdout
 
 
+@pytest.mark.slow
 def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     paste("README.md")
     paste("docs/reference/nemeses.md")

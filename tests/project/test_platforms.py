@@ -78,6 +78,7 @@ sys.exit(entry_points(group="console_scripts")[{command!r}].load()())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["explore civictrust --examples 2", "explore shardex --examples 2", "explore echo.py:Echo --examples 2"])
 def test_the_simulator_runs_without_the_names_that_only_linux_has(run_on, line):
     done = run_on(MACOS, f"killpoint {line} --seed 1")

@@ -86,6 +86,7 @@ def missing(transcript: str, output: str) -> list[str]:
     return [line for line in transcript.splitlines() if not line.startswith(("$", "...", "Shrunk")) and line not in output]
 
 
+@pytest.mark.slow
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)
     (transcript,) = [block for block in blocks("console", README) if "Linearizable(Register) fails: " in block]
@@ -115,6 +116,7 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
     assert not re.search(r"""(?:src|href)=["']?https?:""", page)
 
 
+@pytest.mark.slow
 def test_the_first_command_prints_what_the_readme_shows(installed: Path, tmp_path: Path) -> None:
     (transcript,) = [block for block in blocks("console", README) if "RevocationHolds fails: " in block]
     found = Paste(tmp_path, installed).run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)

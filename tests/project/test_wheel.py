@@ -10,6 +10,7 @@ import zipfile
 from email import message_from_string
 from pathlib import Path
 
+import pytest
 from project_files import LINKED, ROOT, modules
 
 
@@ -25,6 +26,7 @@ def packaged(name: str) -> str:
     return name if name.startswith("killpoint/") else f"killpoint/{name}"
 
 
+@pytest.mark.slow
 def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None:
     with wheel(distribution) as archive:
         names = {name for name in archive.namelist() if ".dist-info/" not in name}

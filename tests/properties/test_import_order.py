@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 # Forgetting the loaded modules before each import is much faster than starting one interpreter per module.
 PROGRAM = """
 import importlib, pathlib, sys
@@ -19,6 +21,7 @@ for name in names:
 """
 
 
+@pytest.mark.slow
 def test_no_module_depends_on_the_import_order() -> None:
     result = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr

@@ -21,6 +21,8 @@ from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run as run_simulated
 
+pytestmark = pytest.mark.real_processes
+
 FILE = "tests/real/real_registers.py"
 KEPT = f"{FILE}:KeptRegister"
 

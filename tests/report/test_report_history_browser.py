@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 from browser import asked, needs_browser
 from history_pages import STALE, Row, history_of, long_register, page_of
 from test_report_history import PAGE, skew_page
@@ -81,6 +82,7 @@ _WIDTH = """
         """
 
 
+@pytest.mark.slow
 @needs_browser
 def test_a_violation_on_one_of_many_keys_is_wide_enough_to_be_read_when_the_page_opens(tmp_path: Path) -> None:
     found = asked(
@@ -173,6 +175,7 @@ def test_pointing_searching_and_choosing_a_part(tmp_path: Path) -> None:
     assert "'0 2 ' → '0 2 4 '" in found["state"]
 
 
+@pytest.mark.slow
 @needs_browser
 def test_transactions_and_ten_thousand_operations_are_drawn(tmp_path: Path) -> None:
     found = asked(skew_page(), "press('v'); await drawn(); return { what: text('.panel .what'), facts: text('.panel dl') };", tmp_path)

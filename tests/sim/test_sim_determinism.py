@@ -93,11 +93,13 @@ def in_another_process(*, cwd=None, options=(), **environment):
     return json.loads(done.stdout)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", ["0", "1", "4242"])
 def test_another_process_under_another_hash_seed(expected, seed, tmp_path):
     assert in_another_process(PYTHONHASHSEED=seed, cwd=tmp_path) == expected
 
 
+@pytest.mark.slow
 def test_development_mode(expected):
     assert in_another_process(options=("-X", "dev")) == expected
 

@@ -20,6 +20,7 @@ def alone(seed, seconds):
         return world.digest.hexdigest()
 
 
+@pytest.mark.slow
 def test_interleaved_worlds_are_independent():
     expected = [alone(seed, 1.0) for seed in (1, 2, 3)]
     assert len(set(expected)) == 3
@@ -36,6 +37,7 @@ def test_interleaved_worlds_are_independent():
         assert [world.digest.hexdigest() for world in worlds] == expected
 
 
+@pytest.mark.slow
 def test_five_thousand_slices_of_a_millisecond_are_one_advance():
     with three(4) as whole, three(4) as sliced:
         whole.advance(5.0)

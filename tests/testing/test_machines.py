@@ -68,6 +68,7 @@ class Watched(machine(Correct)):
 # -- distinct runs ----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [machine(Correct), Watched, Steps], ids=["numbered", "own invariant", "cluster machine"])
 def test_at_least_95_percent_of_the_examples_are_distinct_runs(kind, monkeypatch):
     digests = []
@@ -141,6 +142,7 @@ def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_the_rules_hav
     assert "rules have changed" in str(failure(type("Fewer", (Cutting,), {"pause": None}), unittest.SkipTest, replay=path))
 
 
+@pytest.mark.slow
 def test_invariants_wait_for_the_initializers_also_in_a_shrunk_example():
     class Initialized(machine(Correct, nemesis="poisson")):
         @initialize()
@@ -215,6 +217,7 @@ def test_a_teardown_that_forgets_its_base_does_not_skip_the_final_checks():
     assert str(failure(Careless)).startswith("Progress fails")
 
 
+@pytest.mark.slow
 def test_cluster_machine_prints_shrunk_steps_that_can_be_pasted_and_saves_their_schedule():
     class Planted(ClusterMachine):
         scenario = Correct
@@ -291,6 +294,7 @@ def test_a_machine_that_targets_gets_its_scores_into_the_statistics():
 # -- settings ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("examples", "assigned", "options", "expected"),
     [

@@ -36,6 +36,7 @@ def first_shrunk(seed: int) -> Shrunk:
     return shrink(ReplicatedRegister, first_failure(seed))
 
 
+@pytest.mark.slow
 def test_a_stale_read_is_found_within_fifty_schedules_from_any_seed() -> None:
     for seed in range(10):
         failure = first_failure(seed).failure
@@ -76,6 +77,7 @@ def test_a_campaign_leaves_the_garbage_collector_as_it_was() -> None:
     gc.unfreeze()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(effort(3, 10)))
 def test_a_stale_read_shrinks_to_a_write_a_read_and_at_most_one_cause(seed: int) -> None:
     found = first_failure(seed)
@@ -121,6 +123,7 @@ def test_shrinking_that_is_asked_to_stop_keeps_the_best_so_far() -> None:
     assert len(shrunk.schedule.actions) < len(found.schedule.actions)
 
 
+@pytest.mark.slow
 def test_a_kill_that_loses_a_write_shrinks_to_write_kill_read() -> None:
     found = search(Forgetful, seed=1, examples=50)
     assert found is not None

@@ -160,6 +160,7 @@ class Feeding(OneServer):
     survives_outages = True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stopped", [False, True])
 def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch):
     monkeypatch.setattr(check_watcher, "stop", lambda: stopped)

@@ -43,6 +43,7 @@ def test_explore_does_not_pass_a_script_whose_end_no_fault_reaches(written: Writ
     assert main(["explore", "slow.py", "--nemesis", "poisson"]) == 3
 
 
+@pytest.mark.slow
 def test_determinism_finds_a_script_that_depends_on_the_hash_seed(written: Written) -> None:
     written("unordered", "def main():\n    for name in set('abcdefgh'):\n        open(name, 'w').close()\ndef check(): pass\n")
     assert main(["determinism", "unordered.py", "--seeds", "5"]) == 1
@@ -57,6 +58,7 @@ def test_a_saved_schedule_belongs_only_to_its_own_two_functions(written: Written
     assert not refers_to("both.py", other, near)
 
 
+@pytest.mark.slow
 def test_the_example_of_the_page_passes_kills_and_fails_power_losses(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     (example,) = re.findall(r"^```python\n(# test_settings.py\n.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
     written("test_settings", f"{example}\ndef main(): pass\ndef check(): pass\n")  # the fixture wants a script, and unloads the module

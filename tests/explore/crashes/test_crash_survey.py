@@ -57,6 +57,7 @@ def test_forked_runs_equal_replays_from_the_start(written: Written, again: bool)
         assert [strike.effect for strike in record.strikes] == ["struck"] * len(outcome.crashes)
 
 
+@pytest.mark.slow
 def test_outcomes_do_not_depend_on_jobs_or_forking(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = written("store", WRONG)
     outcomes = surveyed(scenario, 4, again=True, jobs=3)
@@ -65,6 +66,7 @@ def test_outcomes_do_not_depend_on_jobs_or_forking(written: Written, monkeypatch
     assert surveyed(scenario, 4, again=True) == outcomes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "seed"), [(WRONG, 0), (NAMELESS, 0), (STORE, 1)])
 def test_skipped_crashes_find_nothing_new(written: Written, monkeypatch: pytest.MonkeyPatch, text: str, seed: int) -> None:
     def ways(outcomes: Sequence[CrashOutcome]) -> set[tuple[str, str]]:
@@ -107,6 +109,7 @@ def test_sampling_keeps_rare_crashes_and_spreads_the_others_evenly() -> None:
     assert sample_crashes([*common, *rare], 0) == ()
 
 
+@pytest.mark.slow
 def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
     calls = workload(CivicTrust, 60)
     every, some = (CrashSweep(CivicTrust, calls, exhaustive=exhaustive).plan().crashes for exhaustive in (True, False))

@@ -90,6 +90,7 @@ def test_a_single_drill_that_crashes_says_why_in_a_sentence(capsys: pytest.Captu
     assert "Traceback" not in err
 
 
+@pytest.mark.real_processes
 def test_real_processes_are_killed(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
     arguments = ("drill", "drilled.py:Brief", "node-crash", "--documents", "8", "--real", "tried")
     code, out, _ = drilled(capsys, *arguments, "--json")

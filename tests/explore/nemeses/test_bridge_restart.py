@@ -160,6 +160,7 @@ def test_the_shrinker_tries_bridges_for_a_failure_that_had_none():
     assert 5 < sum(has_bridge(generate_contention_prefix(record, Paxos, (), Random(number))) for number in range(40)) < 30
 
 
+@pytest.mark.slow
 def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_actions():
     records = (run(schedule, ForgetsPromises) for schedule in bridged(ForgetsPromises, 2000))
     small = shrink(ForgetsPromises, next(record for record in records if record.failure is not None), budget=300).schedule
@@ -169,5 +170,6 @@ def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_act
     assert run(small, Paxos).failure is None
 
 
+@pytest.mark.slow
 def test_an_acceptor_that_logs_its_promises_survives_bridges():
     assert [schedule for schedule in bridged(Paxos, 1000) if run(schedule, Paxos).failure is not None] == []

@@ -119,6 +119,7 @@ class Tickets(Scenario):
         return await client.request(client.random.choice(("a", "b")), "ticket", timeout=1.0)
 
 
+@pytest.mark.slow
 def test_a_write_after_an_expired_lease_is_found_quickly() -> None:
     found = [search(Tickets, seed=seed, examples=400) for seed in range(3)]
     assert [record is not None and record.failure.name for record in found] == ["NoDuplicates(<lambda>)"] * 3

@@ -143,6 +143,7 @@ def own_registry(monkeypatch):
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nemesis", ["leader-churn", "stale-leader", "targeted", "fault-pairs"])
 def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     class Reboot(Fault, frozen=True):

@@ -4,6 +4,7 @@ from functools import partial
 from itertools import groupby
 from random import Random
 
+import pytest
 import trio
 from explore_scenarios import OneServer
 
@@ -157,6 +158,7 @@ def failures(scenario, examples):
     return (record for record in records if record.failure is not None)
 
 
+@pytest.mark.slow
 def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_to_a_few_actions():
     small = shrink(AcceptDoesNotPromise, next(failures(AcceptDoesNotPromise, 1500))).schedule
     assert [type(action.fault) for action in small.actions if isinstance(action, Inject)] == [PartialBroadcast]

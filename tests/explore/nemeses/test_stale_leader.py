@@ -145,6 +145,7 @@ def test_a_system_without_leaders_has_no_such_schedules(monkeypatch):
     assert [generate(OneServer, 1, number) for number in range(10)] == before
 
 
+@pytest.mark.slow
 def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
     records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 1000))
     small = shrink(LongestLogWins, next(record for record in records if record.failure is not None), budget=300)

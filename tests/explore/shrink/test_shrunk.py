@@ -134,6 +134,7 @@ class Early(OneServer):
     faults = faults.kills()
 
 
+@pytest.mark.slow
 def test_disk_noise_becomes_a_slow_disk_fault() -> None:
     slow = tuple(DiskNoise("n1", number, 0.013) for number in range(1, 6))
     actions = (WRITE, Call(0.11, "c2", "read"), Inject(0.12, Kill(target="n1", duration=0.1)), Call(1.0, "c2", "read"))

@@ -17,6 +17,7 @@ TestCivicTrustMachineInvariants = Correct.TestCase
 FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "mutant", "violated"),
     [

@@ -1,5 +1,6 @@
 """CivicTrust's properties hold when its logs span many segments, and ended intents are compacted away."""
 
+import pytest
 import trio
 
 from killpoint.explore.campaign.batch import Campaign, run_batch
@@ -9,6 +10,7 @@ from killpoint.model.wal import file
 from killpoint.real.disk import RealDisk
 
 
+@pytest.mark.slow
 def test_no_schedule_breaks_a_property(monkeypatch):
     monkeypatch.setattr(file, "SEGMENT_SIZE", 1500)
     batch = run_batch(Campaign("civictrust", 3), 0, 25)

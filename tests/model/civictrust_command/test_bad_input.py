@@ -12,6 +12,8 @@ from killpoint.model.civictrust.command.installation import NODE, OPERATOR
 from killpoint.model.wal.segment import Header
 from killpoint.real.service.lifecycle import ServiceError, locked
 
+pytestmark = pytest.mark.real_processes
+
 
 def is_one_sentence(done, *words: str) -> None:
     assert done.code == 3, done

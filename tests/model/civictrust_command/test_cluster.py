@@ -9,6 +9,8 @@ import sys
 import pytest
 from clusters import RealCluster
 
+pytestmark = pytest.mark.real_processes
+
 
 def issue(made: RealCluster, subject: str, *more: object) -> dict:
     done = made.run("issue", "--issuer", "registry", "--subject", subject, "--json", *more)

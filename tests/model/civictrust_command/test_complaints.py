@@ -13,6 +13,8 @@ from killpoint.model.civictrust.command.errors import UnknownOutcomeError
 from killpoint.model.civictrust.command.installation import CLUSTER, Cluster, write
 from killpoint.real.service.client import NoAnswerError
 
+pytestmark = pytest.mark.real_processes
+
 
 class Clock:
     """A fake clock that advances only during waits."""

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import socket
 
+import pytest
 from clusters import cluster
+
+pytestmark = pytest.mark.real_processes
 
 
 def test_a_key_is_rotated_and_the_old_one_still_verifies(running):

@@ -16,6 +16,7 @@ from argparse import Namespace
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import pytest
 import trio
 from clusters import RealCluster, until
 
@@ -26,6 +27,8 @@ from killpoint.model.civictrust.intents import IntentLog
 from killpoint.model.civictrust.keys import KeyRing
 from killpoint.model.civictrust.store import ContentStore
 from killpoint.real.disk import RealDisk
+
+pytestmark = pytest.mark.real_processes
 
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE")

@@ -137,6 +137,7 @@ def complaint_of(directory, everything):
     return ""
 
 
+@pytest.mark.slow
 def test_every_file_may_be_damaged_anywhere(tmp_path):
     """A damaged index reports the damage or has lost nothing, and recovery drops no more than it reports."""
     source, copy = tmp_path / "source", tmp_path / "copy"
@@ -173,6 +174,7 @@ else:
 """
 
 
+@pytest.mark.real_processes
 def test_the_second_of_two_recovering_processes_is_rejected(tmp_path):
     made(tmp_path / "index", range(30)).close()
     command = [sys.executable, "-c", RECOVER, str(tmp_path / "index")]

@@ -17,6 +17,8 @@ from daemons import DEADLINE, Daemon, daemon
 from killpoint.model.statehouse.client import Statehouse
 from killpoint.model.statehouse.daemon import main
 
+pytestmark = pytest.mark.real_processes
+
 ROOT = Path(__file__).resolve().parents[3]
 
 

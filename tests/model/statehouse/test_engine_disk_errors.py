@@ -236,6 +236,7 @@ def compact_twice(host, fails_at, dies_at):
     return reached == ["failed", "died"]
 
 
+@pytest.mark.slow
 def test_a_compaction_whose_sync_failed_costs_nothing_when_power_is_lost_in_the_next(host_of):
     tried = 0
     for fails_at in range(1, 25):
@@ -255,6 +256,7 @@ async def compact(engine):
     return await state(engine)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("merge_at", [10, 2])
 @pytest.mark.parametrize("then", [state, compact])
 def test_a_compaction_that_was_killed_costs_nothing_when_power_is_lost_after_the_next_start(host_of, then, merge_at):

@@ -113,5 +113,6 @@ def test_a_damaged_archive_does_not_block_the_log(tmp_path):
     log.close()
 
 
+@pytest.mark.slow
 def test_exploring_finds_nothing_else():
     assert search(FsyncOff, seed=1, examples=25) is None

@@ -20,6 +20,8 @@ from statehouse._generated.statehouse.v1.statehouse_pb2_grpc import StatehouseSe
 from killpoint.model.statehouse import client as own
 from killpoint.model.statehouse.messages import SERVICE
 
+pytestmark = pytest.mark.real_processes
+
 TIMEOUT = 20
 Response = health_pb2.HealthCheckResponse
 

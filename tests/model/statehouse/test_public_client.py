@@ -12,6 +12,8 @@ from daemons import daemon
 from statehouse import Statehouse, StatehouseError, TransactionError
 from statehouse.exceptions import ConnectionError as PublicConnectionError
 
+pytestmark = pytest.mark.real_processes
+
 
 @pytest.fixture(scope="module")
 def client(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Statehouse]:

@@ -102,6 +102,7 @@ def test_each_file_cut_at_each_length(disk, closed):
             assert report.torn is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("closed", [True, False])
 def test_each_bit_flipped(disk, closed):
     """Damage to the last group may look like a torn write only if the log was not closed."""

@@ -80,6 +80,7 @@ def compare(judge: Judge, expected: Oracle, history: list[Operation], tally: Cou
             assert judge(named).status is Status.INVALID, f"{verdict}\nis no contradiction by itself, of\n{told(history)}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pending", [0.0, 0.25])
 @pytest.mark.parametrize("model", [*ALONE, *KEYED])
 def test_models_agree_with_every_order(model: str, pending: float) -> None:
@@ -97,6 +98,7 @@ def test_models_agree_with_every_order(model: str, pending: float) -> None:
     assert min(tally[True], tally[False]) > EACH // 100, tally
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pending", [0.0, 0.25])
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_guarantees_of_lists_agree_with_every_order(guarantee: str, pending: float) -> None:

@@ -316,6 +316,7 @@ def test_long_histories_are_decided(workload: str) -> None:
     assert Isolation(workload=workload).judge(long_history(20_000, workload, 0)).status is Status.VALID
 
 
+@pytest.mark.slow
 def test_long_histories_full_of_anomalies_are_decided() -> None:
     analysis = analyse(long_history(20_000, "list-append", 60))
     assert "strict-serializable" in analysis.ruled_out
@@ -333,6 +334,7 @@ def test_a_long_cycle_is_abbreviated() -> None:
     assert "and so on, through 980 transactions more, back to T" in " ".join(verdict.evidence.lines)
 
 
+@pytest.mark.slow
 def test_thousands_of_lost_updates_are_decided() -> None:
     history = [transaction(n, (("r", "x", ()), ("append", "x", n)), (n, 50_000 + n)) for n in range(5_000)]
     analysis = analyse(history)

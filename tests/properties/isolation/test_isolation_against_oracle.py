@@ -35,6 +35,7 @@ def told(operations: list[Operation]) -> str:
     return "\n".join(f"{one.invoked}-{one.completed} {one.describe()}" for one in operations)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*DATABASES, "reads at random"])
 def test_lists_agree_with_every_order(kind: str) -> None:
     tally: Counter[str] = Counter()
@@ -57,6 +58,7 @@ def test_lists_agree_with_every_order(kind: str) -> None:
     assert min(tally["strict-serializable True"], tally["snapshot-isolation True"]) > 50, tally
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*DATABASES, "reads at random"])
 def test_registers_agree_with_every_order(kind: str) -> None:
     tally: Counter[str] = Counter()

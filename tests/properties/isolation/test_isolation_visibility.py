@@ -18,6 +18,7 @@ from killpoint.properties.verdict import Status
 HISTORIES = effort(1_500, 40_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["rw-register", "list-append"])
 def test_transactions_agree_with_every_order_of_versions(workload: str) -> None:
     """Cursor stability of lists is excluded, because it is undefined for reads that show own appends out of place."""
@@ -85,6 +86,7 @@ def replicated(size: int, *, careless: int = 0) -> list[Operation]:
     return done
 
 
+@pytest.mark.slow
 def test_long_histories_of_sites_that_lag_are_decided() -> None:
     history = replicated(2_000)
     assert Isolation("snapshot-isolation", "rw-register").judge(history).status is Status.INVALID

@@ -65,6 +65,7 @@ def finished(search: LinearizationSearch, turn: int) -> tuple[object, ...]:
     return everything(search)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", CLOSED)
@@ -110,6 +111,7 @@ def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list
     return operations
 
 
+@pytest.mark.slow
 def test_a_long_search_continues_in_compiled_code() -> None:
     """The search starts in Python and finishes in compiled code, with the same result."""
     operations = crowded(17, 20, 1500)
@@ -125,6 +127,7 @@ def test_a_long_search_continues_in_compiled_code() -> None:
     assert words[0] == words[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("unaided")
 def test_verdict_does_not_depend_on_compilation(monkeypatch: pytest.MonkeyPatch) -> None:
     operations = crowded(17, 20, 1500)
@@ -248,6 +251,7 @@ def test_nothing_to_search_needs_no_compiled_code(specification: Specification) 
 # -- the sweeps of stacks and priority queues
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["stack", "priority queue"])
 def test_compiled_sweep_is_the_same_sweep(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -63,6 +63,7 @@ def assert_longest(part: Part, specification: Specification, possible: "list[boo
     assert len({repr(end) for end in ends}) == len(ends) >= 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", KINDS)
 def test_orders_are_right_and_partial_ones_as_long_as_can_be(which: str, crashes: bool) -> None:

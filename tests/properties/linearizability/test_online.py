@@ -62,6 +62,7 @@ def assert_stops_where_it_must(specification: Specification, operations: list[Op
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", SPECIFICATIONS)
 def test_the_monitor_stops_at_the_first_violating_event(which: str) -> None:
     specification, invent, answer, size = SPECIFICATIONS[which]
@@ -74,6 +75,7 @@ def test_the_monitor_stops_at_the_first_violating_event(which: str) -> None:
     assert HISTORIES // 20 < stopped < HISTORIES // 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", KINDS)
 def test_the_monitor_also_stops_early_on_unique_values(which: str) -> None:
     kind = KINDS[which]
@@ -149,6 +151,7 @@ def histories(which: str, source: random.Random) -> tuple[Specification, list[Op
     return specification, random_history(source, specification, invent, answer, size)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", [*SPECIFICATIONS, *KINDS])
 def test_a_failed_operation_is_ignored(which: str) -> None:
     """A failed operation needs no result, and removing it does not change the verdict."""

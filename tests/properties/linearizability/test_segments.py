@@ -22,6 +22,7 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
     return [one for one in history if one.outcome is not Outcome.FAIL or specification.evidence_of_failure(one)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["register", "cas", "observed cas", "mutex", "known transactions"])
 def test_a_history_refuted_by_a_segment_is_invalid(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:

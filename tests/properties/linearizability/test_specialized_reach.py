@@ -50,6 +50,7 @@ def long_history(which: str, size: int) -> tuple[Kind, list[Operation]]:
     return kind, history_of(kind, random.Random(f"long {which}"), size, width=20, lies=0.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", [name for name in KINDS if name not in ("set", "growing set", "counter of steps")])
 def test_long_valid_histories_pass(which: str) -> None:
     kind, history = long_history(which, 10_000 if which != "priority queue" else 100)
@@ -136,6 +137,7 @@ PAIRS: list[tuple[Value, Value]] = [(2, 1), (1.5, 0.5), ("b", "a"), (1 << 70, 3)
 PAIRS += [((1, "b"), (1, "a")), (1, "a")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("values", PAIRS)
 def test_priorities_may_be_anything_that_compares(values: tuple[Value, Value], monkeypatch: pytest.MonkeyPatch) -> None:
     """The last pair of values is not comparable."""

@@ -175,6 +175,7 @@ def plain(value: object) -> object:
     return value
 
 
+@pytest.mark.slow
 @settings(max_examples=FORMS, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
 @given(st.recursive(ATOMS, inside, max_leaves=12))
 def test_random_forms_agree_with_edn_format(text: str) -> None:

@@ -134,6 +134,7 @@ def test_killpoint_fields_are_recognized_when_escaped() -> None:
     assert operation.result == 7
 
 
+@pytest.mark.slow
 def test_lines_are_read_the_same_many_at_once_and_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """1,000 files, half of them with something strange in them; errors too, to the line."""
     source = random.Random("lines of JSON")

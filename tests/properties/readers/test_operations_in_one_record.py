@@ -73,6 +73,7 @@ def possible(rows: list[dict[str, int]], *, processes: bool) -> bool:
     return extends(rows, 0)
 
 
+@pytest.mark.slow
 def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_path: Path) -> None:
     source = random.Random(3)
     found, missed = {True: 0, False: 0}, 0

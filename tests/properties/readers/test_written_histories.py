@@ -81,6 +81,7 @@ def ended(history: History) -> History:
     return History(events)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
 def test_exports_round_trip(form: str) -> None:
     source = random.Random(form)

@@ -252,6 +252,7 @@ EACH = settings(max_examples=-(-HISTORIES // (2 * len(CHECKS))), deadline=None, 
 EACH = settings(EACH, suppress_health_check=[*HealthCheck])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("check", CHECKS, ids=lambda check: check.__name__)
 def test_a_checker_agrees_with_its_definition(check: Callable[[random.Random, float], bool], crashes: bool) -> None:

@@ -28,6 +28,7 @@ def crashes(world):
     return [event.detail["message"] for event in world.trace if event.kind == "crash"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", power_loss.DOCUMENTED, ids=" ".join)
 def test_each_sqlite_mode_gives_its_documented_durability(mode):
     count = power_loss.torture(*mode, losses=12, transactions=30)

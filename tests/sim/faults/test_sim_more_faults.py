@@ -308,6 +308,7 @@ class Trusting(Scenario):
         pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "promised", "error"),
     [

@@ -79,6 +79,7 @@ async def computes_in_cleanup(host):
             pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", [computes, computes_in_many_calls, swallows, computes_in_cleanup])
 def test_a_host_that_never_yields_is_named_with_its_line(impatient, program):
     with open_world(idle, program) as world:
