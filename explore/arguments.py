@@ -30,14 +30,14 @@ SCHEDULES_PER_POOL = 250
 
 
 def draw_argument(random: Random, description: object, pool_seed: int = 0) -> Value:
-    """Draw one value from a sequence, or from the pool of a strategy."""
+    """Draw one value from a sequence, or from the cached examples of a Hypothesis strategy (see `argument_pool`)."""
     if isinstance(description, Sequence) and not isinstance(description, str):
         return random.choice(description)
     return random.choice(argument_pool(description, pool_seed))
 
 
 def argument_drawer(seed: int, number: int) -> partial[Value]:
-    """Return `draw_argument` with the pools of schedule `number` of a campaign."""
+    """Return `draw_argument`, bound to the pools of example values that schedule `number` of this seed uses."""
     block = number // SCHEDULES_PER_POOL
     return partial(draw_argument, pool_seed=keyed_integer(seed, "pool", block) if seed or block else 0)
 
@@ -52,7 +52,7 @@ def argument_pool(strategy: object, seed: int = 0) -> list[Value]:
 
     if not isinstance(strategy, SearchStrategy):
         use = "use a Hypothesis strategy, a list of values, or `unique`"
-        raise ScenarioError(f"{strategy!r} does not say how to draw an argument: {use}")
+        raise ScenarioError(f"cannot draw an argument from {strategy!r}: {use}")
     return _cached_pool(strategy, seed)
 
 

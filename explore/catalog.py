@@ -82,7 +82,7 @@ def find_space(reference: str) -> Callable[..., StateSpace[Any]]:
             return installed[reference].load()
         have = ", ".join(installed) or "none"
         raise UnknownScenarioError(
-            f"there is no state space {reference!r}; installed are {have}; your own is file.py:ClassName or package.module:ClassName"
+            f"there is no state space {reference!r}; installed are {have}; give yours as file.py:ClassName or package.module:ClassName"
         )
 
     found = _load_or_explain("state space", reference, load)
@@ -185,7 +185,7 @@ def _load(reference: str) -> object:
     if ":" not in reference:
         have = ", ".join(installed) or "none"
         raise UnknownScenarioError(
-            f"there is no scenario {reference!r}; installed are {have}; your own is file.py:ClassName or package.module:ClassName"
+            f"there is no scenario {reference!r}; installed are {have}; give yours as file.py:ClassName or package.module:ClassName"
         )
     file, _, name = reference.rpartition(":")
     module = module_of(file)

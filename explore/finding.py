@@ -148,7 +148,7 @@ def next_step(filed: codec.Filed, record: Record) -> int:
 
 
 def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
-    """Return the schedule file of a run: its schedule, its failure if it has one, the faults that struck, and the digest of the code."""
+    """Return the content of a run's schedule file: the schedule, any failure, the injected faults, and the digest of the code."""
     verdict = record.failure
     failure = None if verdict is None else codec.Failure(*verdict.signature, verdict.reason, record.digest)
     code = scenario.mutant(record.schedule.mutant).code_digest()

@@ -148,7 +148,7 @@ def _complete(ctx: Context, nemesis: Nemesis) -> Schedule:
 
 
 class Traits(NamedTuple):
-    """The optional default nemeses that a `Draft` uses if they apply."""
+    """Flags that enable optional built-in nemeses for one schedule.  A `Draft` ignores those that do not apply."""
 
     sleepy: bool = False
     """Use the `leader-pause` nemesis."""

@@ -67,7 +67,7 @@ class ExploreOptions:
 
     @property
     def schedules(self) -> int:
-        """The number of schedules that the test runs at least, if Hypothesis's settings give none."""
+        """The minimum number of schedules to run, unless Hypothesis's settings specify a number."""
         return self.examples if self.examples is not None else PROFILES[self.profile]
 
     def add_note(self, key: str, sentence: str) -> None:
@@ -76,7 +76,7 @@ class ExploreOptions:
             self.notes[key] = f"{self.notes.get(key, '')} {sentence}".lstrip()
 
     def portable(self, path: Path) -> Path:
-        """Return a path as a command should name it."""
+        """Return the path to print in a command: absolute if `absolute` is set, and otherwise unchanged."""
         return path.absolute() if self.absolute else path
 
     def replay_command(self, path: Path) -> str:

@@ -1,8 +1,8 @@
-"""Detect saved schedules that pass only because their faults no longer strike.
+"""Detect saved schedules that pass only because their faults are no longer injected.
 
-A schedule aims its faults at times, roles and boundaries.  After a change to the scenario or to the simulator a fault can miss, and the
-run then passes without meeting the situation that the schedule was saved for.  The notes in the file identify the cause: the faults that
-struck, the digest of the scenario's source files, and the version of the simulator's behaviour (`codec.BEHAVIOUR`).
+A schedule aims its faults at times, roles and injection points.  After a change to the scenario or to the simulator a fault can miss, and
+the run then passes without meeting the situation that the schedule was saved for.  The notes in the file identify the cause: the faults
+that were injected, the digest of the scenario's source files, and the version of the simulator's behaviour (`codec.BEHAVIOUR`).
 """
 
 from __future__ import annotations
@@ -20,30 +20,30 @@ from ..sim.session import run
 __all__ = ["stale_warning", "strike_notes"]
 
 STRUCK = "actions that struck"
-"""The note in `made_by` that lists the positions of the faults that struck, separated by spaces."""
+"""The note in `made_by` that lists the positions of the injected faults, separated by spaces."""
 
 _LISTED = 3
 """The number of missed faults that a warning names."""
 
 
 def strike_notes(record: Record) -> dict[str, str]:
-    """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults struck."""
+    """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults were injected."""
     return {STRUCK: " ".join(map(str, sorted(_struck(record))))}
 
 
 def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str | None:
-    """Return a warning if a saved schedule passes while faults that it relied on no longer strike.
+    """Return a warning if a saved schedule passes while faults that it relied on are no longer injected.
 
     Cost: one more run, if the schedule passes and overrides the noise of single messages.
 
     Args:
-        filed: the content of the file, from `codec.read`.
-        record: the run of `filed.schedule` with today's code.
-        scenario: the scenario class, without the mutant applied.
+        filed: The content of the file, from `codec.read`.
+        record: The run of `filed.schedule` with the current code.
+        scenario: The scenario class, without the mutant applied.
 
     Returns:
         One line that names the missed faults and says whether the scenario or Killpoint changed.  None if the run fails, if its faults
-        still strike, or if the file records neither a failure nor strikes.
+        are still injected, or if the file records neither a failure nor which faults were injected.
     """
     noted = filed.made_by.get(STRUCK)
     if record.failure is not None or (filed.failure is None and noted is None):
@@ -64,14 +64,14 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
         return None
     listed = "; ".join(missed[:_LISTED]) + (f"; and {len(missed) - _LISTED} more" if len(missed) > _LISTED else "")
     if not still_strikes:
-        finding = f"This schedule no longer tests anything: it passes, but none of its faults strikes ({listed})."
+        finding = f"This schedule no longer tests anything: it passes, but none of its faults is injected ({listed})."
     elif noted is None:
         finding = (
-            f"This schedule may no longer test anything: it passes, but some of its faults do not strike ({listed}). "
-            "The file does not record whether they struck when it was saved."
+            f"This schedule may no longer test anything: it passes, but some of its faults are not injected ({listed}). "
+            "The file does not record whether they were injected when it was saved."
         )
     else:
-        finding = f"This schedule no longer tests what it was saved for: it passes, but some of its faults no longer strike ({listed})."
+        finding = f"This schedule no longer tests what it was saved for: it passes, but some faults are no longer injected ({listed})."
     return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
 
 
@@ -82,7 +82,7 @@ def _struck(record: Record) -> set[int]:
 def _describe_miss(record: Record, place: int) -> str:
     what = " ".join(action_text(record.schedule.actions[place])).strip()
     strike = next((strike for strike in record.strikes if strike.action == place), None)
-    return f"{what} {'did not strike' if strike is None else idle_text(strike.effect, strike.detail)}"
+    return f"{what} {'was not injected' if strike is None else idle_text(strike.effect, strike.detail)}"
 
 
 def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:

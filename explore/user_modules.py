@@ -33,7 +33,8 @@ def module_of(module: str) -> object:
         if "attempted relative import" not in str(error):
             raise
         dotted = ".".join(path.relative_to(Path.cwd()).with_suffix("").parts) if path.is_relative_to(Path.cwd()) else path.stem
-        raise ImportError(f"{module} is part of a package: name it as one, {dotted}, from the folder where that is") from None
+        advice = f"give its module name, {dotted}, instead of its path, and run from the folder that contains its package"
+        raise ImportError(f"{module} uses relative imports: {advice}") from None
     except BaseException:
         del sys.modules[path.stem]
         raise

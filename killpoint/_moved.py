@@ -478,7 +478,7 @@ def _look_up(old: str, name: str) -> Any:
 
 
 class _Forwarder(Loader):
-    """Gives a module its old names.  `real` loads the module first if it still exists."""
+    """A loader that adds moved names to the module at an old import path.  `real` loads that module if it still exists."""
 
     def __init__(self, real: Loader | None) -> None:
         self._real = real

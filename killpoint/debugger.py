@@ -40,7 +40,7 @@ _SUSPENDING = ("YIELD_VALUE", "RESUME")
 
 
 class NoStopError(ValueError):
-    """The debugger cannot be opened where it was asked to: says why."""
+    """The debugger cannot stop at the requested time or host.  The message gives the reason."""
 
 
 class Stop(NamedTuple):

@@ -30,16 +30,18 @@ _LONGEST = 200
 
 
 class UnknownHostError(KeyError):
-    """A moment was asked for a host that the run does not have: says which ones it has."""
+    """The run has no host of the requested name.  The message lists its hosts."""
 
     def __str__(self) -> str:
         return str(self.args[0])
 
 
 class FileState(msgspec.Struct, frozen=True):
-    """One file at a moment: what programs read there, and what a power loss would leave of it if it kept nothing unsynced.
+    """The state of one file at one virtual time.
 
-    `content` is None where the name is gone (removed or renamed, not yet durably), `durable` where it would be gone.
+    Attributes:
+        content: The bytes that a program would read.  None if the file was removed or renamed and that change is not synced yet.
+        durable: The bytes that would remain if a power loss dropped all unsynced changes.  None if the file would not exist.
     """
 
     content: bytes | None
@@ -92,7 +94,7 @@ class TaskState(msgspec.Struct, frozen=True):
 
 
 class HostState(msgspec.Struct, frozen=True):
-    """One host at a moment: whether it lives, what it had observed, the files of its disk by path, and its tasks, the oldest first."""
+    """One host at one virtual time: its status, its observed values, its files by path, and its tasks, the oldest first."""
 
     name: str
     alive: bool
@@ -130,9 +132,9 @@ class _Hosts(dict[str, HostState]):
 
 
 class Moment(msgspec.Struct, frozen=True):
-    """The whole cluster at a moment (virtual seconds), and the links (from, to) that were cut.
+    """The state of the whole cluster at one virtual time in seconds, including the links (from, to) that were cut.
 
-    `hosts` are all of the run, clients too; asking for another raises `UnknownHostError`, which says which ones there are.
+    `hosts` maps the name of every host, including clients, to its state.  Any other name raises `UnknownHostError`.
     """
 
     time: float

@@ -139,7 +139,7 @@ def pytest_pycollect_makeitem(collector: pytest.Module | pytest.Class, name: str
         if kind.TestCase in vars(collector.obj).values():
             return
         right = f"{name}Case = {name}.TestCase" if kind.is_stateful() else f"{name} = machine({kind.scenario.__name__}).TestCase"
-        raise pytest.Collector.CollectError(f"{name} is a machine, and no test yet: write {right}")
+        raise pytest.Collector.CollectError(f"{name} is a state machine, not a test: write {right}")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

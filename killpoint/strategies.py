@@ -68,7 +68,7 @@ def uniform_integers() -> st.SearchStrategy[int]:
 
 
 class GeneratedSchedules(st.SearchStrategy[_T], Generic[_T]):
-    """Draws a numbered schedule, and returns `wrap(generated, simplest=...)`."""
+    """A strategy that draws a schedule number, generates that schedule, and returns the result of passing it to `wrap`."""
 
     def __init__(
         self, scenario: type[Scenario], mutant: str | None, budget: str | None, nemesis: str | NemesisLike | None, wrap: Callable[..., _T]

@@ -31,7 +31,7 @@ class RealDisk:
     def _path(self, path: str) -> Path:
         inside = os.path.normpath(path)
         if inside.startswith(("/", "..")):
-            raise OSError(errno.EACCES, "a host's files are below its own folder", path)
+            raise OSError(errno.EACCES, "the path must be relative and stay inside the host's folder", path)
         return self._root / inside
 
     async def read(self, path: str) -> bytes:
@@ -62,7 +62,7 @@ class RealDisk:
     async def truncate(self, path: str, size: int) -> None:
         """Shrink or extend a file to `size` bytes."""
         if size < 0:
-            raise ValueError(f"file {path!r} cannot be cut to {size} bytes")
+            raise ValueError(f"file {path!r} cannot be truncated to {size} bytes: the size must be at least 0")
         os.truncate(await self._begin("truncate", path), size)
 
     async def fsync(self, path: str) -> None:

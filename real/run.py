@@ -92,7 +92,7 @@ def run_for_real(
     try:
         folder.mkdir(parents=True, exist_ok=True)
         if any(folder.iterdir()):
-            raise FolderError(f"there is something in {folder} already: a real run needs a folder of its own")
+            raise FolderError(f"{folder} is not empty: give a new or empty folder for a real run")
         codec.write(folder / SCHEDULE, schedule)
     except OSError as error:
         raise FolderError(f"{folder} cannot be used: {error.strerror}") from None

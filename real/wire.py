@@ -60,7 +60,7 @@ class PickleFrameDecoder:
         while len(self._bytes) >= _length.size:
             (length,) = _length.unpack_from(self._bytes)
             if length > LONGEST:
-                raise FrameError(f"a frame claims to have {length:,} bytes")
+                raise FrameError(f"a frame claims to have {length:,} bytes, but the limit is {LONGEST:,}")
             end = _length.size + length
             if len(self._bytes) < end:
                 return
@@ -84,6 +84,6 @@ def _read_exactly(source: socket, size: int) -> bytes:
     while len(data) < size:
         piece = source.recv(size - len(data))
         if not piece:
-            raise EOFError("the supervisor has gone")
+            raise EOFError("the supervisor closed the connection")
         data += piece
     return data

@@ -56,7 +56,7 @@ def fault_events(record: Record, past: Collection[int]) -> list[int]:
 
 @dataclass
 class _Line:
-    """A candidate line that represents `events` events of the past.
+    """A line that may be printed for a causal past.  It summarizes `events` events, and `weight` is its priority.
 
     It may merge `count` messages, the last at time `until`.  `alike` is False if their texts differ.
     """
@@ -182,7 +182,7 @@ class _LineBuilder:
         line.alike = line.alike and line.text == words
 
     def _message_weight(self, event: TraceEvent, arrow: Arrow) -> int:
-        """Return the weight of a message."""
+        """Return the priority of a message's line, which decides whether it is printed when lines are limited."""
         if arrow.routine:
             return _REST
         lost = bool(arrow.why) or event.kind == "drop"

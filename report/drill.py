@@ -129,7 +129,7 @@ class DrillReport(msgspec.Struct, frozen=True):
 
     @property
     def timeline(self) -> tuple[TimelineEntry, ...]:
-        """The moments to show.  If the degraded mode is the failover, it appears once, as the failover."""
+        """The timeline entries to show.  A `degraded` entry at the same time as the failover is left out."""
         return tuple(moment for moment in self.moments if moment.kind != "degraded" or moment.time != self.at("failover"))
 
     def at(self, kind: str) -> float | None:

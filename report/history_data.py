@@ -34,13 +34,13 @@ COLUMNS = 10
 
 
 class EncodedOrder(msgspec.Struct):
-    """One order of a part.
+    """One sequential order of the operations on one part of the object, encoded for the page's script.
 
     Attributes:
         operations: The operation numbers, each as the difference from the previous one.
-        states: The text index of the state after each operation, or -1 if it is unchanged.
+        states: For each operation, the index of the resulting state in the string table, or -1 if the state is unchanged.
         stuck: The operation that cannot be placed, or -1 if all were placed.
-        reasons: Each candidate with the text index of why it does not fit.  The stuck operation comes first.
+        reasons: Each operation that could come next, with the string index of why it does not fit.  The stuck operation comes first.
         more: The number of reasons that were left out.
     """
 

@@ -196,7 +196,7 @@ class _Rows:
         self._clock = now
 
     def _counts(self, event: TraceEvent, key: str) -> bool:
-        """Return True if `key` is the injection-point counter and has grown by exactly one."""
+        """Return True if `key` is the counter of injection points and is one more than in the host's previous event of this kind."""
         value = event.detail.get(key)
         if key != "boundary" or not isinstance(value, int):
             return False

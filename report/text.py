@@ -107,8 +107,7 @@ def schedule_lines(
     """Return one line per action and override, in time order, with the effect of each action.
 
     `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
-    which all faults
-    were ended (see `Record`).
+    which all faults were ended (see `Record`).
     """
     results = {place: [what] for place, what in others.items()}
     for strike in strikes:

@@ -22,7 +22,7 @@ __all__ = ["Novelty", "situations"]
 
 
 def situations(tally: Tally) -> Iterator[tuple[object, ...]]:
-    """Yield the situations that occur in the runs of a tally."""
+    """Yield the situations that a tally covers: injected faults and pairs of them, operation outcomes, and injection points."""
     injected = sorted((kind, phase) for kind, phases in tally.struck.items() for phase, number in phases.items() if number)
     for size in (1, 2):
         yield from combinations(injected, size)

@@ -92,7 +92,13 @@ def _watch_parent(ended: Connection) -> None:
 
 
 class _Job(NamedTuple):
-    """One use of a cluster.  `token` is unique to it, `killpoint` is the caller's digest, and `escapes` the caller's `--escapes`."""
+    """One campaign's use of a dask cluster.
+
+    Attributes:
+        token: A unique identifier of this use.
+        killpoint: The digest of Killpoint's source files on the calling machine.
+        escapes: The caller's `--escapes` setting.
+    """
 
     token: str
     folder: str
@@ -143,14 +149,20 @@ _OTHER_KILLPOINT = "its Killpoint differs from the one here; install the same ve
 
 
 def _require_same_killpoint(client: Any, job: _Job) -> None:
-    """Ask each worker directly.  A worker that cannot unpickle a task would fail with an error that names no cause."""
+    """Raise `PoolError` unless every worker has the same Killpoint source files as this process.
+
+    The workers are asked before any batch is sent, because a task that cannot be unpickled fails without naming the cause.
+    """
     for worker, digest in client.run(killpoint_digest, on_error="return").items():
         if digest != job.killpoint:
             raise PoolError(f"the worker {worker} cannot take part: {_OTHER_KILLPOINT}")
 
 
 def _require_same_code(local: LocalSources, scenario: str, code: str, batch: Batch) -> None:
-    """Refuse a batch that other code produced.  Every batch is checked, since workers join and hosts import modules at any time."""
+    """Raise `PoolError` if a worker ran a batch with code that differs from the local code.
+
+    Every batch is checked, because workers can join and simulated hosts can import modules at any time.
+    """
     different = local.first_difference(batch.sources) or (scenario if batch.code != code else None)
     if different is not None:
         raise PoolError(

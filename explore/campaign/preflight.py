@@ -20,7 +20,7 @@ def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     lines = []
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
-        lines += [f"{kind} cannot strike, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
+        lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     if checks_progress and not any(operation.final for operation in scenario.operations().values()):
         what = "it checks the calls made after all faults have ended, and there are none"

@@ -32,8 +32,10 @@ PARTS = 32
 
 
 class RepeatFilter:
-    """A filter that thins out repetitions.  Of each kind, it accepts all below number `always`, then every second, then every third, and so
-    on.
+    """A filter that accepts fewer occurrences of a kind the more often that kind repeats.
+
+    It accepts every occurrence before number `always`.  It then accepts every second, then every third, and so on.  The interval grows each
+    time the count doubles.
     """
 
     def __init__(self, always: int) -> None:
@@ -47,9 +49,10 @@ class RepeatFilter:
 
 
 class Sampling:
-    """Decide where a sample of disk states has more than the classic ones.
+    """Decide at which injection points to try pseudo-random disk states in addition to the fixed ones.
 
-    That is at the 1st, 2nd, 4th, 8th, ... boundary of each kind at which a host's disk has changed, or at every boundary if `everywhere`.
+    They are tried at the 1st, 2nd, 4th, 8th, ... injection point of each kind at which a host's disk has changed, or at all of them if
+    `everywhere` is set.
     """
 
     def __init__(self, samples: int, *, everywhere: bool = False) -> None:
@@ -62,9 +65,10 @@ class Sampling:
         self._turns = RepeatFilter(PARTS)
 
     def at(self, host: str, event: str, pending: int) -> Iterator[str]:
-        """Yield the `keep` of some partial power losses at a boundary with `pending` unsynced units.
+        """Yield `PowerLoss.keep` values that preserve only some of the `pending` unsynced changes.
 
-        They come before a sync, and whenever `pending` has doubled.  This is the interface of version 0.1.0.  Sweeps use `count`.
+        Values are yielded only before a sync, or when `pending` has doubled.  This method remains for version 0.1.0 callers.  Sweeps use
+        `count`.
         """
         tried = self._tried[host] = min(self._tried.get(host, 1), max(pending, 1))
         if pending < 2 or not (event.startswith("disk:fsync") or pending >= 2 * tried):
@@ -140,7 +144,7 @@ class CoveredStates:
         return found
 
     def _retries(self, host: str, event: str, keep: str) -> bool:
-        """Return True if a disk state is tried again after a message that told no client anything new."""
+        """Return True to retry a covered disk state although the host has since sent messages only within the system."""
         return self._exhaustive or (keep in (KILL, "none") and self._turns.has(host, event, keep))
 
 

@@ -96,7 +96,7 @@ class CrashChooser:
         self._kinds: set[tuple[str, str, str]] = set()
 
     def at(self, point: Point, machine: Machine) -> tuple[list[Crash], int]:
-        """Return the crashes that would leave something new, and the number of the others."""
+        """Return the crashes at this point that lead to a new post-crash state, and the number skipped as duplicates."""
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
         disk = self._remains.disk(machine)
@@ -107,7 +107,7 @@ class CrashChooser:
         return fresh, len(every) - len(fresh)
 
     def _keeps(self, point: Point, disk: Contents) -> list[str]:
-        """Return the `keep` of each disk state to try, and add the states to the coverage."""
+        """Return the `PowerLoss.keep` value of each disk state to try, and count the states in `coverage`."""
         states = disk.states(self._states, 0)
         if states.complete:
             self.coverage.complete += 1
@@ -119,7 +119,10 @@ class CrashChooser:
         return list(states.keeps.values())
 
     def patient(self, crash: Crash) -> bool:
-        """Return True for the first crash of its kind at this kind of boundary of this host.  Its calm phase has the full length."""
+        """Return True if this crash gets a full-length recovery phase.
+
+        Only the first crash of each kind, at each kind of injection point of each host, gets one.
+        """
         kind = crash.point.host, crash.point.event, crash.keep.partition(":")[0]
         known = kind in self._kinds
         self._kinds.add(kind)

@@ -37,9 +37,10 @@ def _mask(text: str) -> str:
 
 @lru_cache(maxsize=16)
 def _templates(source: str) -> list[tuple[re.Pattern[str], str]]:
-    """Return a regular expression and a pattern for each f-string of a script that has words of its own, the longest first.
+    """Return (regular expression, pattern) for each f-string of a script that has literal words, the longest first.
 
-    A field matches one value.  It does not match a sentence, which would be a reason in itself.
+    The pattern is the f-string with `#` for each field.  In the expression a field matches one value, never a whole sentence, so that
+    different reasons stay distinct.
     """
     value = r"""(?:b?'[^']*'|b?"[^"]*"|\[.*\]|\{.*\}|\S*)"""
     found = []

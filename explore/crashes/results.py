@@ -62,7 +62,7 @@ class SweepTally(msgspec.Struct):
         """Record the plan: its boundaries, the number of crashes to run, and the number that the user's limit excludes.
 
         Raises:
-            KeptError: The sweep is being resumed, and its number of crashes has changed.
+            SweepStateError: The sweep is being resumed, and its number of crashes has changed.
         """
         if self.next and self.total != total:
             had = f"the interrupted sweep had {self.total:,} crashes, and this one has {total:,}"
@@ -151,7 +151,7 @@ def load_sweep_state(path: Path, asked: dict[str, str | int | bool | None]) -> S
     """Read the saved state of a sweep with the options `asked`.
 
     Raises:
-        KeptError: The file is missing or damaged, or was saved with other options or other code.
+        SweepStateError: The file is missing or damaged, or was saved with other options or other code.
     """
     try:
         found = msgspec.json.decode(path.read_bytes(), type=SweepState)

@@ -80,11 +80,12 @@ class CrashSweep:
     Args:
         scenario: The system to crash.
         workload: A schedule without faults.  Its budget must allow the crashes.
-        states: Try every disk state at a boundary that has at most this many (default: `state_limit`).
-        samples: At the other boundaries, try the classic states, and at some of them this many pseudo-random ones (see `Sampling`).
-        again: Follow each crash with a second one at each boundary of the recovery.
+        states: Try every disk state at an injection point that has at most this many (default: `state_limit`).
+        samples: The number of pseudo-random disk states to try at some of the other points (see `Sampling`).  A few fixed states are tried
+            at all of them.
+        again: Follow each crash with a second one at each injection point of the recovery.
         together: Crash all hosts of the system at once.
-        exhaustive: Do not thin the crashes that differ only in the messages sent within the system.
+        exhaustive: Try all crashes that differ only in the messages sent within the system, instead of a sample.
         kinds: The kinds of crash to try, from `KINDS`.
     """
 
@@ -159,9 +160,10 @@ class CrashSweep:
     # -- running ----------------------------------------------------------------------------------
 
     def carry_out(self, tell: Callable[[Sequence[CrashOutcome]], object], numbers: Sequence[int], *, jobs: int = 1) -> None:
-        """Run the crashes with these rising numbers, `jobs` at once.  Call `tell` with the outcomes of each, in order.
+        """Run the planned crashes whose indexes are in `numbers`, `jobs` at a time.  `numbers` must be ascending.
 
-        Every number gets an outcome.  This switches the watchdog off, because a process with threads cannot be forked.
+        `tell` is called with the outcomes of each crash, in order, and no crash is left out.  This switches the watchdog off, because a
+        process with threads cannot be forked.
         """
         watchdog.limit = 0.0
         plan = self.plan()
@@ -296,7 +298,7 @@ class _PlanMatcher:
 
 
 class _Recovery:
-    """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if it has `branches`."""
+    """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if given a `ForkPool`."""
 
     def __init__(self, branches: ForkPool | None, choice: CrashChooser) -> None:
         self.number = 0

@@ -142,7 +142,7 @@ class _Worker:
         """Read the next result, or return None if the worker has finished.
 
         Raises:
-            WorkerError: The process exited with an error.
+            DeterminismWorkerError: The process exited with an error.
         """
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
@@ -220,7 +220,7 @@ def check_determinism(
 
     Raises:
         UnknownScenarioError: There is no such scenario.
-        WorkerError: A worker process failed.
+        DeterminismWorkerError: A worker process failed.
     """
     numbers = tuple(range(first, first + schedules))
     kind = with_faults(find_scenario(scenario), faults)

@@ -20,9 +20,9 @@ def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: b
 def _covered(report: DeterminismReport) -> list[str]:
     """Return the lines that list the faults and kill points that the compared runs covered."""
     struck = ", ".join(f"{kind} in {count:,}" for kind, count in sorted(report.struck.items(), key=lambda item: (-item[1], item[0])))
-    lines = [f"    Faults struck: {struck}."] if struck else []
+    lines = [f"    Faults injected: {struck}."] if struck else []
     if report.crossed:
-        never = f"Never: {', '.join(report.never)}." if report.never else "Every kind of fault struck, and every kill point was crossed."
+        never = f"Never: {', '.join(report.never)}." if report.never else "Every fault kind was injected, and every kill point reached."
         lines.append(f"    {never}")
     return lines
 

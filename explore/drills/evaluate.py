@@ -256,7 +256,7 @@ class _Evaluation:
         return DrillCheck(name, Status.VALID, f"{format_count(len(before), 'call')} answered, the slowest in {_format_seconds(longest)}")
 
     def _check_injected(self) -> DrillCheck:
-        name = "the failure strikes"
+        name = "the fault is injected"
         if self.strike is None:
             return DrillCheck(name, Status.UNKNOWN, "the run ended before the fault was due")
         if not self.struck:

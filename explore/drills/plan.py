@@ -59,10 +59,10 @@ def _load(drill: Drill, scenario: type[Scenario]) -> list[OperationSpec]:
     known = scenario.operations()
     for name in drill.load:
         if name not in known:
-            raise DrillError(f"the drill {drill.name!r} calls {name!r}; {scenario.label()} has {', '.join(known)}")
+            raise DrillError(f"the drill {drill.name!r} calls the unknown operation {name!r}; {scenario.label()} has {', '.join(known)}")
     found = [known[name] for name in drill.load] or [spec for spec in known.values() if spec.weight > 0]
     if not found:
-        raise DrillError(f"{scenario.label()} has no operation that clients call: a drill needs load")
+        raise DrillError(f"{scenario.label()} has no operation with a weight above 0: add one, or name operations in the drill's `load`")
     return found
 
 
@@ -175,7 +175,7 @@ def _find_injection_point(drill: Drill, scenario: type[Scenario], schedule: Sche
     if drill.killpoint:
         if scenario.killpoints and drill.killpoint not in scenario.killpoints:
             names = ", ".join(scenario.killpoints)
-            raise DrillError(f"the drill {drill.name!r} waits for the kill point {drill.killpoint!r}; {scenario.label()} has {names}")
+            raise DrillError(f"the drill {drill.name!r} waits for the kill point {drill.killpoint!r}; {scenario.label()} has only {names}")
         return Boundary(target, drill.killpoint)
     if target not in scenario.roles:
         return None

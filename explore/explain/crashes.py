@@ -30,9 +30,9 @@ CRASHES, LOST, FILES = 3, 4, 6
 
 
 def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> CrashReport | None:
-    """Describe the crashes of a failing run, and look for the missing steps.
+    """Describe the crashes of a failing run, and suggest fixes such as a missing sync.
 
-    Return None unless a crash struck at a disk operation, changed a file, or has a suggestion.  `stop` is asked before each trial.
+    Return None unless a crash interrupted a disk operation, changed a file, or has a suggestion.  `stop` is called before each extra run.
     Cost: one traced run, and up to `trials.RUNS` more.
     """
     crashed = any(isinstance(event, Incident) and event.kind in ("kill", "power-loss") for event in record.history)

@@ -41,7 +41,10 @@ def snapshot(disk: DiskImage) -> dict[str, PathSnapshot]:
 def compare(
     written: Mapping[str, PathSnapshot], left: Mapping[str, PathSnapshot], first: Sequence[Node], recent: Sequence[Node]
 ) -> list[CrashedFile]:
-    """Describe every path: those of the `first` nodes, then those that differ, then the others in the order of `recent`."""
+    """Compare the files before a crash (`written`) and after it (`left`), and describe each path.
+
+    The paths of the `first` nodes come first, then the paths that differ, then the rest in the order of `recent`.
+    """
     ranks = {node: rank for rank, node in enumerate(dict.fromkeys(recent))}
     parents = {path.rpartition("/")[0] for path in left}
     rows = []

@@ -102,12 +102,12 @@ class ObservedCrash:
 
 
 class Edit(NamedTuple):
-    """A change of the disk state that one crash leaves.
+    """A change to the disk state after one crash, used to test whether a suggested fix would help.
 
     Attributes:
-        keep: The places of units that survive in addition.
-        drop_from: The place from which no unit survives.
-        file: The boundary of an operation.  Its file gets `content`, or is removed if that is None.
+        keep: The indexes of additional unsynced changes that survive.
+        drop_from: The index from which no unsynced change survives.
+        file: The ordinal of a disk operation.  Its file gets `content`, or is removed if `content` is None.
     """
 
     keep: frozenset[int] = frozenset()
@@ -117,7 +117,11 @@ class Edit(NamedTuple):
 
 
 class CrashObserver(Observer):
-    """Collect the crashes of one run.  With `edits`, by the number of the crash, it changes them and copies no files."""
+    """An observer that collects the crashes of one run.
+
+    `edits` maps crash numbers to changes of the resulting disk state.  If it is given, the observer applies them and takes no snapshots of
+    files.
+    """
 
     def __init__(self, edits: Mapping[int, Edit] | None = None) -> None:
         self.crashes: list[ObservedCrash] = []
@@ -171,7 +175,10 @@ class CrashObserver(Observer):
         return operation
 
     def _attach_change(self, machine: Machine) -> None:
-        """Give the host's last operation its change of names.  The event of an operation comes before its effect."""
+        """Attach the matching journal entry to the host's last disk operation.
+
+        This is done afterwards, because an operation's event is recorded before the operation takes effect.
+        """
         for last in self._operations[machine.name][-1:]:
             for change in reversed(machine.disk.journal.changes):
                 if change.boundary < last.boundary:

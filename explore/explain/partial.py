@@ -20,7 +20,7 @@ STARTS = 4
 
 
 def partial_updates(crash: ObservedCrash, trials: CrashTrials) -> Iterator[tuple[Suggestion, Node | None]]:
-    """Yield the first confirmed suggestion for a crash, with its file."""
+    """Find a file that the crash left partly updated.  Yield the first suggestion that a rerun confirms, with that file."""
     written = {entry.node: entry.content for entry in crash.written.values()}
     left = {entry.node: (path, entry.content) for path, entry in crash.left.items()}
     changes = [operation for operation in crash.operations if operation.name in (*WRITES, "create")]

@@ -22,7 +22,7 @@ __all__ = ["missing_syncs"]
 
 @dataclass(eq=False)
 class _Sync:
-    """A sync of `node` after `operation`, which would have saved the units at `places`."""
+    """A possibly missing sync of `node` after `operation`.  `places` are the indexes of the unsynced changes that it would save."""
 
     crash: ObservedCrash
     node: Node
@@ -58,7 +58,7 @@ def _edits(syncs: Iterable[_Sync]) -> dict[int, Edit]:
 
 
 def _candidates(crash: ObservedCrash) -> list[_Sync]:
-    """Return the candidates, oldest first.  Repeated executions of the same source lines are one candidate."""
+    """Return the syncs that may be missing, oldest first.  Repeated executions of the same source lines count once."""
     if crash.pending is None:
         return []
     operations = {operation.boundary: operation for operation in crash.operations}

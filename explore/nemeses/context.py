@@ -220,7 +220,7 @@ class Context:
         self.header = self.header.replace(noise=msgspec.structs.replace(self.header.noise, **amounts))
 
     def follow(self, plan: Plan) -> Iterator[Action]:
-        """Return the actions of a plan, whose calls are filled in one at a time."""
+        """Return the actions of a plan.  The operation and arguments of each planned call are drawn lazily."""
         self.swarm.start, self.swarm.span = 0.0, plan[-1].at
         if self.header.noise.latency >= SLOW_NETWORK:  # the times of a plan assume a network of ordinary speed
             self.set_noise(latency=0.0)

@@ -27,7 +27,7 @@ ONE_IN |= {"relapse": 12, "burst": 8}
 
 
 def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
-    """Use a nemesis in the schedules that `key` selects.  Unlike with `chance`, a new share leaves the other schedules as they are."""
+    """Apply a nemesis to one in `ONE_IN[key]` schedules.  Unlike with `chance`, changing that rate does not alter the others."""
     return when(lambda ctx: ctx.selects(key, ONE_IN[key]), nemesis)
 
 

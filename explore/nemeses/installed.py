@@ -23,7 +23,7 @@ def _as_nemesis(name: str, found: object) -> Nemesis:
     nemesis = as_nemesis(found)
     expected = nemesis.name or name.replace("_", "-")
     if name != expected:
-        raise PluginError(f"summaries call this nemesis {expected!r}, so give the entry point that name")
+        raise PluginError(f"the entry point must have the name of its nemesis: rename it to {expected!r}")
     return replace(nemesis, name=name)
 
 

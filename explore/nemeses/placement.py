@@ -18,7 +18,7 @@ __all__ = ["Placement"]
 
 
 class Placement:
-    """Turns faults into actions, with the probabilities of one schedule's swarm configuration."""
+    """Decide whether each fault is injected at a fixed time or at an injection point, using the probabilities in `Swarm`."""
 
     def __init__(self, cast: Cast, swarm: Swarm) -> None:
         self._cast = cast
@@ -29,7 +29,7 @@ class Placement:
         return getattr(fault, "target", None) not in (None, *self._cast.outsiders)
 
     def anywhere(self, at: float, fault: Fault, random: Random) -> Inject:
-        """Place a fault that is unrelated to the others."""
+        """Return an action that injects the fault at `at` seconds, or at any injection point after that."""
         swarm = self._swarm
         if isinstance(fault, PowerLoss) and random.random() < swarm.at_unsynced:
             return self._before_sync(at, fault, random)
@@ -38,7 +38,7 @@ class Placement:
         return self._at_point(at, fault, random)
 
     def at_target(self, at: float, fault: Fault, random: Random) -> Inject:
-        """Place a fault whose target matters.  If it waits, it usually waits for an injection point of that target."""
+        """Return an action like `anywhere`, but prefer the injection points of the fault's own target."""
         swarm = self._swarm
         if not swarm.points:
             return Inject(at, fault)

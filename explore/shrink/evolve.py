@@ -53,7 +53,7 @@ class _Member:
     children: int = 0
 
     def rank(self) -> float:
-        """Return the cost with ageing applied.  The member with the lowest rank is the next parent."""
+        """Return the cost, increased for each candidate already derived from this member.  The lowest rank is the next parent."""
         return float(self.cost * (1 + self.children) ** AGEING)
 
 

@@ -38,15 +38,15 @@ CALLS_AFTER, GAP = 5, 0.2
 
 
 def one_call_each(clues: Clues) -> Schedule:
-    """Return a schedule without faults that has one call of each operation.  Its trace shows the hosts that each operation asks."""
+    """Return a schedule without faults that calls each operation once.  Its trace shows which hosts each operation contacts."""
     calls = {call.operation: call for call in clues.calls}.values()
     return without_noise(clues.schedule).replace(actions=tuple(replace(call, at=0.5 * place) for place, call in enumerate(calls, 1)))
 
 
 def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[str]], number: int) -> Schedule:
-    """Return the `number`-th candidate.  The failing run must have calls, and the scenario must have faults.
+    """Return candidate `number`: a few calls around one or two long faults.  It needs a run with calls and a scenario with faults.
 
-    `asked` gives the hosts that each operation asks.  A fault mostly targets one that a call in flight asks.
+    `asked` maps each operation to the hosts that it contacts.  A fault usually targets a host that a call in progress contacts.
     """
     random = Random(keyed_integer(clues.seed, "outage", number))
     clients, cast = scenario.client_names(), scenario.cast()

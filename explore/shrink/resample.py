@@ -141,12 +141,12 @@ def named_calls(record: Record) -> tuple[Call, ...]:
 
 
 def repeat_decisive_call(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """Return candidate `number` of the `train` template.  The evidence must name at least one call."""
+    """Return candidate `number`, which repeats the call that revealed the failure.  The evidence must name at least one call."""
     return _draw_from_template(clues, scenario, number, "train")
 
 
 def draw_spaced_faults(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """Return candidate `number` of the `apart` template.  The failing run must have an injected fault."""
+    """Return candidate `number`, whose faults are far apart in time.  The failing run must have an injected fault."""
     return _draw_from_template(clues, scenario, number, "apart")
 
 

@@ -444,7 +444,7 @@ class Shrinker(CandidateRunner):
         self._delete(self._now.actions, lambda kept: self._now.replace(actions=kept), least=max(len(self._now.actions) // parts, 2))
 
     def _try_spaced_faults(self, first: int = 0) -> None:
-        """Try a slice of candidates with widely spaced faults.  Few of them fail and they shrink differently, so all are tried."""
+        """Try `FAR_APART` candidates with widely spaced faults.  Few of them fail and they shrink differently, so all are tried."""
         clues = self._clues()
         for number in range(first, first + FAR_APART * bool(clues.blows)):
             self._try_resampled(draw_spaced_faults(clues, self._scenario, number))
@@ -456,7 +456,7 @@ class Shrinker(CandidateRunner):
             any(self._try_resampled(disturb_calls(now, self._scenario, places, number)) for number in range(first, first + TROUBLED))
 
     def _resample_tail(self, first: int = 0) -> None:
-        """Try a slice of tail resamples, while the schedule is long or noisy."""
+        """Try candidates that keep only the last few actions, while the schedule is long or noisy.  Give up after `SLICE` misses."""
         number = first
         while (len(self._now.actions) > SEVERAL or self._noisy) and number < first + SLICE:
             drawn = draw_tail(self._kept, number)
@@ -470,7 +470,7 @@ class Shrinker(CandidateRunner):
         return 0 if load(self._now) <= 1 else left * (RESAMPLES_PER_ACTION if left <= READABLE else 3 * RESAMPLES_PER_ACTION)
 
     def _resample(self, first: int = 0) -> None:
-        """Try a slice of resampled schedules, until one leads to a smaller schedule."""
+        """Try up to `SLICE` schedules that are redrawn from the failing run, until one leads to a smaller schedule."""
         clues, record, left = self._clues(), self._kept, len(self._now.actions)
         ways: list[Callable[[int], Schedule]] = [
             lambda number: shift_all_actions(record.schedule, number, without=number % left),
@@ -482,7 +482,7 @@ class Shrinker(CandidateRunner):
         any(self._try_resampled(anew) for anew in drawn if left > FEW or len(anew.actions) <= SEVERAL)
 
     def _exchange(self) -> bool:
-        """Try swaps if more than `HANDFUL` actions are left.  Return True on progress."""
+        """Try to delete one action while changing another, if more than `HANDFUL` actions are left.  Return True on progress."""
         if len(self._now.actions) <= HANDFUL:
             return False
         now = self._damaged_from_end()

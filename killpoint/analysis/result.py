@@ -103,7 +103,7 @@ class Sample:
             return statistics.run_failure_rates(self.runs, self.faults)
         if of == "calls":
             return statistics.call_failure_rates(statistics.calls(self.operations, self.skipped), self.faults)
-        raise ValueError(f"failure rates are of 'runs' or of 'calls', not of {of!r}")
+        raise ValueError(f"`of` must be 'runs' or 'calls', not {of!r}")
 
     def __str__(self) -> str:
         runs, plan = self.runs, self._plan

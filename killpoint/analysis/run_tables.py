@@ -52,12 +52,12 @@ def operation_table(history: History) -> Table:
 
 
 def _answers(row: Mapping[str, Value]) -> frozenset[str]:
-    """Show a result of None where it is an answer, as it is for a read of an empty register."""
+    """Return the columns in which None is displayed: the result of a successful call, such as a read of an empty register."""
     return frozenset({"result"}) if row["outcome"] == Outcome.OK else frozenset()
 
 
 def fault_table(record: Record) -> Table:
-    """Return one row for each fault whose turn came, in order of time.
+    """Return one row for each fault that the run attempted, in order of time.
 
     A fault that did nothing has no `end`, and one that never reached its injection point has no `start` either.  A fault that was still
     active when the run stopped has no `end`.

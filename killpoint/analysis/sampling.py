@@ -70,7 +70,7 @@ def sample(
     if jobs > 1 and not can_fork():
         raise ValueError(f"jobs={jobs} needs fork(), which this platform does not have. Use jobs=1")
     if budget not in BUDGETS:
-        raise ValueError(f"budget is 'quorum-safe' or 'unlimited', not {budget!r}")
+        raise ValueError(f"budget must be 'quorum-safe' or 'unlimited', not {budget!r}")
     kind, reference = _resolve(scenario, mutant)
     kind = with_faults(kind, faults)
     plan = Plan(kind, reference, _whole("seed", seed, least=0), mutant, budget, nemesis, _load(load, clients, duration))

@@ -52,7 +52,7 @@ def refuse_unwritable(page: Path, read: Path | None = None, *, option: str = "--
     if not folder.is_dir():
         raise UsageError(f"{option}{page} cannot be written: there is no folder {folder}")
     if read is not None and page.exists() and read.exists() and page.samefile(read):
-        raise UsageError(f"{option}{page} is the file that is read: write to another")
+        raise UsageError(f"{option}{page} is also the input file: choose another output path")
 
 
 class _ResultConsole(Console):

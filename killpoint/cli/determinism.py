@@ -18,7 +18,7 @@ __all__ = ["run"]
 def run(options: Namespace) -> int:
     """Compare the runs.  Return 0 if every digest is the same in both processes."""
     if options.seeds < 1:
-        raise UsageError("--seeds 0 leaves nothing to compare")
+        raise UsageError("--seeds 0 leaves nothing to compare: give the number of schedules, at least 1")
     if options.python is not None and not options.python.is_file():
         raise UsageError(f"--python: there is no file {options.python}")
     with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults)

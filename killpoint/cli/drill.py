@@ -140,7 +140,7 @@ class _Drills:
         for drill in self.drills:
             folder = self.options.real / _file_name(drill.name)
             if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-                raise FolderError(f"there is something in {folder} already: a real run needs a folder of its own")
+                raise FolderError(f"{folder} is not empty: give a new or empty folder for a real run")
 
     def command(self, drill: Drill) -> str:
         """Return the command that repeats a drill."""

@@ -95,7 +95,7 @@ class _Campaign:
             return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
 
         def late() -> bool:
-            """Like `stop`, but stop waiting for the first schedule.  This suits workers that report partial results when stopped."""
+            """Return True if `stop` does, or if a timed campaign is overdue even though no schedule has finished yet."""
             return stop() or (self._timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
         asked, check_watcher.stop = check_watcher.stop, over  # a check that is still running then ends as unknown
@@ -176,7 +176,7 @@ class _Campaign:
 
     @property
     def status(self) -> Status:
-        """The verdict of the campaign.  It is unknown if faults could reach only a part of a plain script."""
+        """The verdict of the campaign.  A pass becomes unknown if a plain script's `main` was still running when the faults ended."""
         return Status.UNKNOWN if self.tally.status is Status.VALID and is_unfinished(self.scenario) else self.tally.status
 
     def slowness(self) -> str:
@@ -247,7 +247,7 @@ def run(options: Namespace) -> int:
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         if is_unfinished(scenario):
-            raise UsageError(f"--results: the file could not record that the result is unknown, since {UNFINISHED}")
+            raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:

@@ -24,7 +24,7 @@ __all__ = ["run"]
 def run(options: Namespace) -> int:
     """Visit the states and return the exit code."""
     if options.most < 1:
-        raise UsageError("--most 0 leaves nothing to visit")
+        raise UsageError("--most 0 leaves nothing to visit: give the maximum number of states, at least 1")
     space = _create_space(options.space, _settings(options.set))
     interrupt, pulse = Interruptible(), ProgressLog(quiet=options.json)
     with interrupt, progress_bar(quiet=options.json) as progress:

@@ -40,7 +40,7 @@ def failover(sample: Sample, *, by: str | None = None, ax: Axes | None = None) -
         times = statistics.recovery_times(sample.operations, sample.faults).rename(columns={"fault": "cause"})
         noun, axis = "faults", "time from the fault to the next successful call (s)"
     else:
-        raise ValueError(f"by is 'leader' or 'clients', not {by!r}")
+        raise ValueError(f"`by` must be 'leader' or 'clients', not {by!r}")
     ax = axes(ax)
     done = times.dropna(subset="seconds")
     title = f"Failover time: {len(done):,} {noun}" + (f", and {len(times) - len(done):,} more unfinished" if len(times) > len(done) else "")

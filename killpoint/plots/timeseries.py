@@ -107,7 +107,7 @@ def availability(
         ax: The axes to draw on.
     """
     if within is not None and not within > 0:
-        raise ValueError(f"within is a number of seconds above 0, not {within!r}")
+        raise ValueError(f"`within` must be a number of seconds above 0, not {within!r}")
     share = "calls served" + ("" if within is None else f" within {within:g} s")
     if isinstance(source, Sample):
         return _around_faults(source, within or inf, _edges(-BEFORE, AFTER, window), share, ax)
@@ -160,7 +160,7 @@ def _edges(start: float, end: float, window: float | None) -> NDArray[np.float64
         ticks = MaxNLocator(45, steps=[1, 2, 2.5, 5, 10]).tick_values(start, end)
         window = float(ticks[1] - ticks[0])
     elif not (end - start) / MOST_WINDOWS <= window < inf:
-        raise ValueError(f"window is a number of seconds, here at least {(end - start) / MOST_WINDOWS:.2g}, not {window!r}")
+        raise ValueError(f"`window` must be at least {(end - start) / MOST_WINDOWS:.2g} seconds for this time span, not {window!r}")
     return np.arange(np.floor(start / window + 1e-9), np.ceil(end / window) + 1, dtype=np.float64) * window
 
 

@@ -75,7 +75,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:
         again = config.again(max(tally.schedules + 1, progress.batch_end))
-        raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} gives it again") from error
+        raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     if isinstance(found, StepsFailure):
@@ -84,8 +84,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         try:
             failed = shrink_and_report(kind, config, found, progress.again)
         except AuthorError as error:
-            which = f"This was in a run of shrinking schedule {tally.schedules} of {config.name}"
-            raise AuthorError(f"{error}.  {which}; {progress.again} gives it again") from error
+            which = f"Raised while shrinking schedule {tally.schedules} of {config.name}"
+            raise AuthorError(f"{error}.  {which}; {progress.again} reproduces it") from error
         regressions.remember(failed)
         return failed
     if tally.dead is not None:

@@ -206,11 +206,19 @@ class Cluster:
     # -- operations -------------------------------------------------------------------------------
 
     def call(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> Value:
-        """Invoke an operation as `start` does, wait until it ends, and return its result.
+        """Invoke an operation, wait until it ends, and return its result.
+
+        Args:
+            operation: The name of an `@operation` of the scenario.
+            values: Its arguments in the order of `@operation`.
+            client: The client that runs it.  The default is the first free one.  Time advances until the client is free.
+            arguments: Its arguments by name.  One that is declared `unique` may be left out.
 
         Raises:
-            Failed: it certainly did not take effect.
-            Unknown: it timed out or lost its connection, so it may or may not have taken effect.
+            Failed: the operation certainly did not take effect.
+            Unknown: the operation timed out or lost its connection, so it may or may not have taken effect.
+            ScenarioError: there is no such operation or client, or the arguments do not fit.
+            ClusterError: the client stayed busy, down or paused.
         """
         return self.start(operation, *values, client=client, **arguments).wait()
 
@@ -275,7 +283,10 @@ class Cluster:
         self._require(PowerLoss(target=host, keep=keep), None if at is None else Boundary(host, at))
 
     def restart(self, host: str | None = None) -> None:
-        """Restart a host that is down, or all of them.
+        """Restart a host that is down.
+
+        Args:
+            host: The host's name.  By default, every host that is down is restarted.
 
         Raises:
             ClusterError: the named host is not down.
@@ -284,11 +295,22 @@ class Cluster:
             self._require(Restart(target=name))
 
     def pause(self, host: str, *, at: str | None = None) -> None:
-        """Stop a host as SIGSTOP does, until `resume`.  The arguments and errors are those of `kill`."""
+        """Pause a host as SIGSTOP does, until `resume`.
+
+        Args:
+            host: A host's name or a role, as for `kill`.
+            at: The injection point to wait for, as for `kill`.  By default, the host is paused now.
+
+        Raises:
+            ClusterError: the host is down or already paused, no host has the role, or the budget does not allow it.
+        """
         self._require(Pause(target=host), None if at is None else Boundary(host, at))
 
     def resume(self, host: str | None = None) -> None:
-        """Resume a paused host, or all of them.
+        """Resume a paused host.
+
+        Args:
+            host: The host's name.  By default, every paused host is resumed.
 
         Raises:
             ClusterError: the named host is not paused.
@@ -308,7 +330,7 @@ class Cluster:
             ClusterError: the links are already cut, no host has the role, or the budget does not allow it.
         """
         if others and shape != "isolate":
-            raise ScenarioError(f"a partition of the shape {shape} takes a single host")
+            raise ScenarioError(f"a partition of the shape {shape} takes a single host: name one host, or leave out `shape`")
         self._require(Split(hosts=(host, *others)) if others else Partition(target=host, shape=shape))
 
     def heal(self) -> None:
@@ -316,7 +338,10 @@ class Cluster:
         self.inject(Heal())
 
     def compromise_key(self, key: str) -> None:
-        """Steal one of the scenario's `keys`.  This calls `Scenario.compromise`.
+        """Simulate the theft of a key.  This calls `Scenario.compromise`.
+
+        Args:
+            key: One of the names in the scenario's `keys`.
 
         Raises:
             ClusterError: `Scenario.compromise` returned no host.
@@ -324,7 +349,10 @@ class Cluster:
         self._require(CompromiseKey(issuer=key))
 
     def notice_theft(self, key: str) -> None:
-        """Notice that a key was stolen.  This calls `Scenario.notice`, which typically starts the revocation.
+        """Let the system discover that a key was stolen.  This calls `Scenario.notice`, which typically starts the revocation.
+
+        Args:
+            key: The name that was passed to `compromise_key`.
 
         Raises:
             ClusterError: the key is not stolen, or the theft was already noticed.
@@ -348,7 +376,7 @@ class Cluster:
         return next((strike for strike in reversed(self._session.strikes) if strike.action == number), None)
 
     def _require(self, fault: Fault, boundary: Boundary | None = None) -> None:
-        """Inject a fault.  A script that silently skipped one would pass without testing what it says."""
+        """Inject a fault, and raise `ClusterError` if it has no effect.  Otherwise the test could pass without the fault."""
         strike = self.inject(fault, boundary)
         if strike is not None and not strike.struck:
             why = strike_text(strike, at_length=True) if strike.effect == "over-budget" else f"did nothing in {self!r}"
@@ -365,6 +393,9 @@ class Cluster:
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.  Events at exactly the new time have not happened yet.
+
+        Args:
+            seconds: The duration in virtual seconds.
 
         Raises:
             ValueError: `seconds` is negative or not finite.
@@ -426,6 +457,9 @@ class Cluster:
     def observed(self, host: str) -> dict[str, Value]:
         """Return the latest values that a host has passed to `host.observe` since it last started.
 
+        Args:
+            host: The host's name.
+
         Raises:
             ScenarioError: there is no such host.
         """
@@ -435,7 +469,11 @@ class Cluster:
         return dict(machines[host].observed)
 
     def find(self, **observed: Value) -> tuple[str, ...]:
-        """Return the running hosts whose latest observations have these values, as in `find(role="leader")`."""
+        """Return the names of the live hosts, paused ones included, whose latest observations have these values.
+
+        Args:
+            observed: The values to match, as in `find(role="leader")`.
+        """
         machines = self._session.world.machines.values()
         return tuple(machine.name for machine in machines if machine.alive and observed.items() <= machine.observed.items())
 
@@ -472,7 +510,11 @@ class Cluster:
         return Run(self._finish(), self.scenario)
 
     def save(self, path: str | Path) -> Path:
-        """Write the schedule to a file for `killpoint replay` and `killpoint.load`, and return its path."""
+        """Write the schedule to a file for `killpoint replay` and `killpoint.load`, and return its path.
+
+        Args:
+            path: The file to write.  An existing file is replaced.
+        """
         save_script(Path(path), self._record or self.schedule, self.scenario)
         return Path(path)
 

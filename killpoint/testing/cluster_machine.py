@@ -90,41 +90,83 @@ class ClusterMachine(BaseMachine):
     def start(
         self, budget: str = "quorum-safe", noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0
     ) -> None:
-        """Start the cluster.  `variant` decides the random choices of hosts and of the noise."""
+        """Start the cluster.  Hypothesis calls this once, before the other rules.
+
+        Args:
+            budget: `"quorum-safe"` or `"unlimited"`, as for `Cluster`.
+            noisy: Add random delays, and lose, duplicate and reorder some messages.
+            settings: Values for the scenario's `settings`.
+            variant: The seed for the random choices of hosts and of the noise.
+        """
         noise = NOISE if noisy else None
         cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
         self._open(cluster, simplest=not variant)
 
     def advance(self, seconds: float) -> None:
-        """Let virtual time pass."""
+        """Let virtual time pass.
+
+        Args:
+            seconds: The duration in virtual seconds.
+        """
         self.cluster.advance(seconds)
 
     def kill(self, host: str) -> None:
-        """Kill a host, given by name or role.  It stays down until `restart`."""
+        """Kill a host.  It stays down until `restart`.
+
+        Args:
+            host: A host's name or a role.
+        """
         self.cluster.inject(faults.Kill(target=host))
 
     def kill_at(self, host: str, point: str) -> None:
-        """Kill a host when it next reaches an injection point, and restart it at once."""
+        """Kill a host when it next reaches an injection point, and restart it 10 ms later.
+
+        Args:
+            host: A host's name, a role, or `"any"` for the first host that reaches the point.
+            point: The name of a kill point, or an event such as `"send"` or `"disk:fsync"`.
+        """
         self.cluster.inject(faults.Kill(target=host, duration=0.01), Boundary(host, point))
 
     def power_loss(self, host: str, keep: str = "none") -> None:
-        """Cut a host's power.  It stays down until `restart`."""
+        """Cut a host's power.  It stays down until `restart`.
+
+        Args:
+            host: A host's name or a role.
+            keep: The unsynced changes that survive, as for `faults.PowerLoss`.
+        """
         self.cluster.inject(faults.PowerLoss(target=host, keep=keep))
 
     def restart(self, host: str) -> None:
-        """Restart a host that is down."""
+        """Restart a host that is down.
+
+        Args:
+            host: The host's name.
+        """
         self.cluster.inject(faults.Restart(target=host))
 
     def pause(self, host: str) -> None:
-        """Pause a host until `resume`."""
+        """Pause a host until `resume`.
+
+        Args:
+            host: A host's name or a role.
+        """
         self.cluster.inject(faults.Pause(target=host))
 
     def resume(self, host: str) -> None:
-        """Resume a paused host."""
+        """Resume a paused host.
+
+        Args:
+            host: The host's name.
+        """
         self.cluster.inject(faults.Resume(target=host))
 
     def partition(self, host: str, shape: str = "isolate") -> None:
-        """Cut a host off until `heal`."""
+        """Cut a host off from the rest of the system until `heal`.
+
+        Args:
+            host: A host's name or a role.
+            shape: Selects the links to cut, as for `Cluster.partition`.
+        """
         self.cluster.inject(faults.Partition(target=host, shape=shape))
 
     def heal(self) -> None:
@@ -132,17 +174,29 @@ class ClusterMachine(BaseMachine):
         self.cluster.heal()
 
     def compromise_key(self, key: str) -> None:
-        """Steal a key.  The theft goes unnoticed until `notice_theft`."""
+        """Simulate the theft of a key.  The theft goes unnoticed until `notice_theft`.
+
+        Args:
+            key: One of the names in the scenario's `keys`.
+        """
         self.cluster.inject(faults.CompromiseKey(issuer=key))
         self._stolen += [] if key in self._stolen else [key]
 
     def notice_theft(self, key: str) -> None:
-        """Notice that a key was stolen, so that the scenario can revoke it."""
+        """Let the system discover that a key was stolen, so that the scenario can revoke it.
+
+        Args:
+            key: The name that was passed to `compromise_key`.
+        """
         self.cluster.inject(faults.NoticeTheft(issuer=key))
         self._stolen = [other for other in self._stolen if other != key]
 
     def inject(self, fault: Fault) -> None:
-        """Inject a fault of the scenario's mix that has no rule of its own.  It ends after its duration."""
+        """Inject a fault whose kind has no rule of its own.  It ends after its duration.
+
+        Args:
+            fault: The fault.  Hypothesis draws it from the scenario's `faults`.
+        """
         self.cluster.inject(fault)
 
 
@@ -225,4 +279,4 @@ def _as_strategy(description: object) -> st.SearchStrategy[Any]:
         return description
     if isinstance(description, Sequence) and not isinstance(description, str):
         return st.sampled_from(description)
-    raise ScenarioError(f"{description!r} does not say how to draw an argument: use a Hypothesis strategy, a list of values, or `unique`")
+    raise ScenarioError(f"cannot draw an argument from {description!r}: use a Hypothesis strategy, a list of values, or `unique`")

@@ -27,12 +27,12 @@ _MAX_EXAMPLES, _STEP_COUNT, _DEADLINE = 100, 50, timedelta(milliseconds=200)
 
 @dataclass(frozen=True)
 class Config:
-    """How one test explores.
+    """The settings of one test's exploration.
 
     Attributes:
-        least: The number of schedules that it always runs.
-        most: The number up to which it continues while fewer than `seconds` of real time have passed.
-        database: Where Hypothesis's settings say that failures are stored.
+        least: The minimum number of schedules to run.
+        most: The maximum number of schedules.  After `least`, the test continues only until `seconds` of real time have passed.
+        database: The example database from Hypothesis's settings, in which failures are stored.
         reuses_database: False if a seed was given, because a seed must repeat a test exactly.
     """
 

@@ -48,23 +48,23 @@ class ServiceConnection:
         try:
             self._socket = socket.create_connection(address, timeout)
         except OSError as error:
-            raise UnreachableError(f"nobody answers at {address}: {error.strerror or error}") from None
+            raise UnreachableError(f"cannot connect to {address}: {error.strerror or error}") from None
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._greeting = msgspec.msgpack.decode(self._receive(monotonic() + timeout), type=Greeting)
         except TimeoutError:
             self._socket.close()
-            raise SilentError(f"what listens at {address} said nothing within {timeout:g} s") from None
+            raise SilentError(f"the process at {address} sent no greeting within {timeout:g} s: it may be paused or overloaded") from None
         except (OSError, WireError, msgspec.MsgspecError) as error:
             self._socket.close()
-            raise UnreachableError(f"what listens at {address} is not a cluster process: {error}") from None
+            raise UnreachableError(f"the server at {address} is not a cluster process: {error}") from None
         self._frames.limit = LONGEST
         if self._greeting.cluster != cluster:
             self._socket.close()
-            raise UnreachableError(f"cluster {self._greeting.cluster} listens at {address}, not {cluster}")
+            raise UnreachableError(f"cluster {self._greeting.cluster} listens at {address}, not {cluster}: check the address")
         if name and self._greeting.name != name:
             self._socket.close()
-            raise UnreachableError(f"{self._greeting.name} listens at {address}, not {name}")
+            raise UnreachableError(f"{self._greeting.name} listens at {address}, not {name}: check the address")
 
     def ask(self, body: Value, *, timeout: float) -> Value:
         """Send a request and return the answer.  The request is signed if the connection has a signer.
@@ -102,7 +102,7 @@ class ServiceConnection:
             self._socket.settimeout(left)
             data = self._socket.recv(_PIECE)
             if not data:
-                raise WireError("the other side has gone")
+                raise WireError("the peer closed the connection")
             self._frames.feed(data)
         return body
 

@@ -129,7 +129,7 @@ class ServiceHost:
             case (int(form), int(request), bytes(data)):
                 body = decode(data, self._dialect)
             case _:
-                raise WireError("a member's message has no form")
+                raise WireError("a member sent a malformed message: expected (form, request number, body)")
         waiting = self._waiting.get(request)
         if form == HEARTBEAT:
             return

@@ -136,13 +136,13 @@ class PeerConnections:
         frames = Frames(GREETING)
         greeting = msgspec.msgpack.decode(await _next_frame(stream, frames), type=Greeting)
         if (greeting.cluster, greeting.name) != (self._cluster.name, to):
-            raise WireError(f"{greeting.name} of cluster {greeting.cluster} listens there")
+            raise WireError(f"the address of {to} is used by {greeting.name} of cluster {greeting.cluster}: check the member addresses")
         nonce, secret = new_secret(), self._cluster.secret
         proof = member_proof(secret, "member", greeting, self._name, nonce)
         await stream.send_all(frame(msgspec.msgpack.encode(Introduction(self._name, nonce, proof))))
         expected = member_proof(secret, "listener", greeting, self._name, nonce)
         if not hmac.compare_digest(await _next_frame(stream, frames), expected):
-            raise WireError("whoever listens there does not know the cluster's secret")
+            raise WireError(f"the process at the address of {to} does not know the cluster's secret: give all members the same one")
         return Checksums(member_proof(secret, "messages", greeting, self._name, nonce))
 
 
@@ -185,7 +185,7 @@ async def _next_frame(stream: trio.SocketStream, frames: Frames) -> bytes:
     while (body := frames.take()) is None:
         data = await stream.receive_some(_PIECE)
         if not data:
-            raise WireError("the connection was closed before anything was proved")
+            raise WireError("the connection was closed before authentication finished")
         frames.feed(data)
     return body
 

@@ -109,7 +109,7 @@ def frame(body: bytes) -> bytes:
         WireError: `body` is longer than `LONGEST`.
     """
     if len(body) > LONGEST:
-        raise WireError(f"{len(body):,} bytes are more than a frame may hold, which is {LONGEST:,}")
+        raise WireError(f"a message of {len(body):,} bytes exceeds the frame limit of {LONGEST:,} bytes")
     return _length.pack(len(body)) + body
 
 

@@ -163,7 +163,7 @@ def test_results_that_cannot_leave_a_worker_say_why() -> None:
         ({"jobs": 2}, "needs fork"),
         ({"load": float("nan")}, "load must be a finite number"),
         ({"clients": 3}, "Also pass `load`"),
-        ({"budget": "big"}, "budget is"),
+        ({"budget": "big"}, "budget must be"),
         ({"mutant": "missing"}, "has no mutant"),
         ({"nemesis": "leader-churn"}, "does not apply"),
         ({"faults": "flood"}, "no faults of the kind"),

@@ -163,7 +163,7 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
         (("run", "atlantis"), "there is no scenario 'atlantis'; installed are"),
         (("run", "nowhere.json"), "nowhere.json"),
         (("run", REGISTER, "--html", "no/where.html"), "--html: no/where.html cannot be written: there is no folder"),
-        (("run", REGISTER, "--real", "."), "there is something in . already: a real run needs a folder of its own"),
+        (("run", REGISTER, "--real", "."), ". is not empty: give a new or empty folder for a real run"),
         (("determinism", REGISTER, "--seeds", "0"), "--seeds 0 leaves nothing to compare"),
         (("determinism", "atlantis"), "there is no scenario 'atlantis'"),
         (("mutants", "atlantis"), "there is no scenario 'atlantis'"),
@@ -360,8 +360,8 @@ def test_the_input_file_is_not_overwritten(killpoint: Killpoint) -> None:
     Path("bad.edn").write_text("{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value nil}\n")
     codec.write(Path("bad.json"), GOOD)
     before = Path("bad.edn").read_text(), Path("bad.json").read_text()
-    assert "bad.edn is the file that is read" in complaint(killpoint, "check", "bad.edn", "--model", "register", "--html", "bad.edn")
-    assert "bad.json is the file that is read" in complaint(killpoint, "replay", "bad.json", "--html", "bad.json")
-    assert "bad.json is the file that is read" in complaint(killpoint, "run", "bad.json", "--html", "bad.json")
+    assert "bad.edn is also the input file" in complaint(killpoint, "check", "bad.edn", "--model", "register", "--html", "bad.edn")
+    assert "bad.json is also the input file" in complaint(killpoint, "replay", "bad.json", "--html", "bad.json")
+    assert "bad.json is also the input file" in complaint(killpoint, "run", "bad.json", "--html", "bad.json")
     assert "cannot be written: it is a folder" in complaint(killpoint, "replay", "bad.json", "--html", ".")
     assert (Path("bad.edn").read_text(), Path("bad.json").read_text()) == before

@@ -80,7 +80,7 @@ def test_the_history_of_a_run_goes_to_other_checkers(killpoint: Killpoint, folde
     ("arguments", "sentence"),
     [
         (("nowhere", "out", "--to", "edn"), "killpoint: nowhere: cannot be read: No such file or directory"),
-        (("h.edn", "h.edn", "--to", "edn"), "killpoint: h.edn is the file that is read: write to another"),
+        (("h.edn", "h.edn", "--to", "edn"), "killpoint: h.edn is also the input file: choose another output path"),
         (("h.edn", ".", "--to", "edn"), "killpoint: . cannot be written: it is a folder"),
         (("h.edn", "no/where", "--to", "edn"), "killpoint: no/where cannot be written: there is no folder "),
         (("h.edn", "out"), "killpoint convert: the following arguments are required: --to; see killpoint convert --help"),

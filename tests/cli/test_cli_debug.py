@@ -1,4 +1,4 @@
-"""`killpoint replay` under the debugger, `killpoint diff`, `Run.at`, and schedules whose faults no longer strike."""
+"""`killpoint replay` under the debugger, `killpoint diff`, `Run.at`, and schedules whose faults are not injected."""
 
 from __future__ import annotations
 
@@ -190,7 +190,7 @@ def test_a_change_at_the_prompt_is_reported(debug: Killpoint) -> None:
         (("--host", "n1"), "add --break-at T or --pdb"),
         (("--pdb", "--json"), "--json cannot be combined"),
         (("--mutant", "none"), "has no mutant 'none'; it has other-bytes"),
-        (("--save", "s.json"), "is the file that is read"),
+        (("--save", "s.json"), "is also the input file"),
     ],
 )
 def test_options_that_cannot_apply_are_refused(debug: Killpoint, arguments: tuple[str, ...], complaint: str) -> None:
@@ -344,7 +344,7 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
     change_scenario('await host.killpoint("saved")', "pass")
     monkeypatch.setattr("killpoint.cli.explore._Campaign.search", lambda *_: None)
     for ended in (killpoint("replay", path), killpoint("explore", "kept.py:Kept")):
-        assert "no longer tests anything: it passes, but none of its faults strikes (kill n1 when n1 reaches saved" in ended.out
+        assert "no longer tests anything: it passes, but none of its faults is injected (kill n1 when n1 reaches saved" in ended.out
         assert "The scenario's code has changed, and Killpoint's simulator is unchanged" in ended.out
         assert "had failed before, and passed" not in ended.out
 
@@ -381,7 +381,7 @@ def test_one_missing_fault_of_two_gets_a_warning() -> None:
     change_scenario('await host.killpoint("saved")', "pass")
     assert "no longer tests what it was saved for" in api.load(path).stale
     edit(path, made_by={"killpoint": "0.1.0"})
-    assert "does not record whether they struck" in api.load(path).stale
+    assert "does not record whether they were injected" in api.load(path).stale
 
 
 @pytest.mark.parametrize(("sent", "warns"), [(0.1, False), (0.11, True)])

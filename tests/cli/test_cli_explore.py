@@ -327,7 +327,7 @@ def test_the_module_can_be_run(folder: Path) -> None:
 
 def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "partition,kill")
-    assert "partition cannot strike, as " in ended.err
+    assert "partition cannot be injected, as " in ended.err
     assert "use flap or swizzle to cut a host off" in ended.err
     assert "kill cannot" not in ended.err
 

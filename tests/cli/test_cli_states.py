@@ -67,7 +67,7 @@ def test_an_interrupted_search_says_what_it_has_seen(killpoint, monkeypatch):
 @pytest.mark.parametrize(
     ("arguments", "sentence"),
     [
-        (["rft"], "there is no state space 'rft'; installed are raft; your own is file.py:ClassName"),
+        (["rft"], "there is no state space 'rft'; installed are raft; give yours as file.py:ClassName"),
         (["space.py:Other"], "'space.py:Other' is not a StateSpace class"),
         (["space.py:None_"], "cannot be loaded: AttributeError"),
         (["nowhere.py:Steps"], "there is no file nowhere.py"),

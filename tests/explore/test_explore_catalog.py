@@ -57,7 +57,7 @@ def test_a_scenario_may_import_its_neighbours(tmp_path: Path, monkeypatch: pytes
 @pytest.mark.parametrize(
     ("reference", "complaint"),
     [
-        ("nowhere", "installed are .*civictrust.*your own is file.py:ClassName"),
+        ("nowhere", "installed are .*civictrust.*give yours as file.py:ClassName"),
         ("no/such/file.py:X", "there is no file no/such/file.py"),
         ("no.such.module:X", "ModuleNotFoundError"),
         ("replicated_register:Nobody", "replicated_register has nothing called 'Nobody'; its scenarios: ReplicatedRegister"),
@@ -79,5 +79,5 @@ def test_a_file_of_a_package_is_named_as_its_module(tmp_path: Path, monkeypatch:
     (tmp_path / "chain").mkdir()
     (tmp_path / "chain" / "scenario.py").write_text("from .node import main\n")
     monkeypatch.chdir(tmp_path)
-    with pytest.raises(UnknownScenarioError, match=r"part of a package: name it as one, chain\.scenario, from the folder"):
+    with pytest.raises(UnknownScenarioError, match=r"uses relative imports: give its module name, chain\.scenario, instead of"):
         find_scenario("chain/scenario.py:Chain")

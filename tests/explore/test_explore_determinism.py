@@ -92,7 +92,7 @@ def test_the_report_counts_faults_and_injection_points() -> None:
     assert set(report.struck) <= {"pause", "partition"}
     assert report.struck["pause"] > 0
     assert report.crossed["deliver"] > 6
-    assert "Faults struck: pause in " in divergence_lines("honest", report)[1]
+    assert "Faults injected: pause in " in divergence_lines("honest", report)[1]
 
 
 def test_a_check_that_is_asked_to_stop_says_how_far_it_came() -> None:

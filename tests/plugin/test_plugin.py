@@ -287,7 +287,7 @@ def test_a_property_that_raises_gets_a_short_error() -> None:
         machine(Misjudged).TestCase("runTest").runTest()
     told = str(refused.value)
     assert told.startswith("finish() of the property Misjudging returned None (")
-    assert told.endswith("a Verdict.  This was schedule 1 of TestIt; --killpoint-seed=0 --killpoint-examples=2 gives it again")
+    assert told.endswith("a Verdict.  This was schedule 1 of TestIt; --killpoint-seed=0 --killpoint-examples=2 reproduces it")
 
 
 def test_a_property_that_raises_shows_the_seed_without_the_header(project: pytest.Pytester) -> None:
@@ -297,7 +297,7 @@ def test_a_property_that_raises_shows_the_seed_without_the_header(project: pytes
     project.makepyfile(test_example=text)
     result = project.runpytest_inprocess("-q", "--killpoint-seed=41", "-k", "invariants")
     result.assert_outcomes(failed=1)
-    assert "--killpoint-seed=41 gives it again" in result.stdout.str()
+    assert "--killpoint-seed=41 reproduces it" in result.stdout.str()
 
 
 def test_the_corpus_is_replayed_first_wherever_it_lies(project: pytest.Pytester) -> None:
@@ -368,7 +368,7 @@ def test_runs_that_differ_in_another_process_fail_the_test_that_asks(pytester: p
 def test_a_machine_where_a_test_is_meant_is_an_error_that_says_what_to_write(project: pytest.Pytester) -> None:
     project.makepyfile(test_example=EXAMPLE.replace(".TestCase", ""))
     result = project.runpytest_inprocess()
-    result.stdout.fnmatch_lines(["TestRegister is a machine, and no test yet: write TestRegister = machine(ReplicatedRegister).TestCase"])
+    result.stdout.fnmatch_lines(["TestRegister is a state machine, not a test: write TestRegister = machine(ReplicatedRegister).TestCase"])
     result.assert_outcomes(errors=1)
 
 

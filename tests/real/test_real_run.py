@@ -278,7 +278,7 @@ def test_a_stopped_run_is_checked_on_its_partial_history(tmp_path):
 
 def test_a_non_empty_folder_is_rejected_and_left_alone(tmp_path):
     (tmp_path / "mine").write_text("precious")
-    with pytest.raises(FolderError, match=r"there is something in .* already"):
+    with pytest.raises(FolderError, match=r"is not empty: give a new"):
         run_for_real(Schedule(KEPT, 1), find_scenario(KEPT), tmp_path, reference=KEPT)
     with pytest.raises(FolderError, match=r"cannot be used: (Not a directory|File exists)"):
         run_for_real(Schedule(KEPT, 1), find_scenario(KEPT), tmp_path / "mine", reference=KEPT)

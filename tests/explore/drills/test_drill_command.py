@@ -101,7 +101,7 @@ def test_real_processes_are_killed(capsys: pytest.CaptureFixture[str], folder: P
     assert (folder / "tried" / "node-crash" / "history.jsonl").exists()
     code, _, complaint = drilled(capsys, *arguments)
     assert code == 3
-    assert "there is something in tried/node-crash already" in complaint
+    assert "tried/node-crash is not empty" in complaint
 
 
 @pytest.mark.parametrize(

@@ -81,7 +81,7 @@ def test_a_fault_that_is_not_injected_does_not_pass() -> None:
     silent = type("Silent", (Store,), {"roles": ("captain",), "drills": (nobody,)})
     found = report(silent, "node-crash")
     assert found.status is Status.UNKNOWN
-    assert "its injection point was not reached" in check(found, "the failure strikes").said
+    assert "its injection point was not reached" in check(found, "the fault is injected").said
 
 
 def test_a_system_that_does_not_answer_was_never_steady() -> None:
@@ -137,7 +137,7 @@ def test_an_invalid_drills_attribute_is_refused() -> None:
     for listed, said in (([faults.kills()], "must be a list of killpoint.Drill"), ("nowhere:DRILLS", "cannot be imported")):
         with pytest.raises(DrillError, match=said):
             drills_of(type("Wrong", (Store,), {"drills": listed}))
-    with pytest.raises(DrillError, match="calls 'subtract'; Store has add, everything"):
+    with pytest.raises(DrillError, match="calls the unknown operation 'subtract'; Store has add, everything"):
         planned(Drill("mine", faults.Kill(target="n1"), load=("subtract",)), Store)
     with pytest.raises(ValueError, match="not 'somebody'"):
         observes("somebody", role="leader")
