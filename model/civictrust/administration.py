@@ -113,7 +113,11 @@ class Administration:
         return await self.reject_future(since) or await self._log(f"revoke {key!r} since {since}", (name, key, since))
 
     def command_name(self, name: str, key: str) -> str:
-        """Return the version of the command `revoke` or `replace` that leaves older keys as they are."""
+        """Return the log command for `name`, which is `revoke` or `replace`.
+
+        Version 1 of these commands can reactivate an older key of the issuer.  If that could happen for `key`, return version 2, such as
+        `revoke/2`.
+        """
         return f"{name}/2" if self._node.ledger.needs_version_2(key) else name
 
     async def reject_future(self, since: float) -> Value:

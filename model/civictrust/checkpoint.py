@@ -125,7 +125,7 @@ def _parts(file: BinaryIO, end: int) -> Iterator[bytes]:
         file.seek(place)
         length = int.from_bytes(file.read(LENGTH), "little")
         if length > end - place - LENGTH:
-            raise ValueError(f"the checkpoint cannot be read: there is no whole part at byte {place:,}")
+            raise ValueError(f"the checkpoint cannot be read: the part at byte {place:,} is incomplete; take another copy")
         yield file.read(length)
         place += LENGTH + length
 

@@ -433,10 +433,10 @@ class OlderKeyResumes(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """Logs version 1 revocations only."""
+        """A node that logs only version 1 revocations, which can reactivate an older key."""
 
         class administration_class(Administration):  # noqa: N801
-            """Ignores keys in their overlap."""
+            """Does not check whether an older key is still valid."""
 
             def command_name(self, name: str, key: str) -> str:  # noqa: ARG002
                 """Return the version 1 command."""
@@ -454,10 +454,10 @@ class FutureTheftAccepted(CivicTrust):
     minimal: ClassVar[int] = 1
 
     class node(CivicTrustNode):  # noqa: N801
-        """Accepts any time."""
+        """A node that accepts any time of theft."""
 
         class administration_class(Administration):  # noqa: N801
-            """Never looks at the clock."""
+            """Does not compare the time of the theft with the leader's clock."""
 
             async def reject_future(self, since: float) -> None:
                 """Reject nothing."""

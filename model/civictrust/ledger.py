@@ -353,9 +353,9 @@ class Ledger:
         )
 
     def needs_version_2(self, key: str) -> bool:
-        """Return True unless a version 1 revocation of `key` is certain not to reactivate an older key.
+        """Return True if a version 1 revocation of `key` might reactivate an older key of its issuer, or if `key` is unknown.
 
-        A False result stays correct after later entries, because a key that has stopped never becomes valid again.
+        A False result stays correct after later entries, because a key that has ended or was revoked never becomes valid again.
         """
         known = self._keys.get(key)
         if known is None:
@@ -531,7 +531,7 @@ class Ledger:
         theirs = {key.key: key.public for key in state.keys}
         for issuer, key in public.items():
             if theirs.get(issuer, key) != key:
-                raise ValueError(f"this snapshot is of another installation: its key of {issuer} is not the one that is configured here")
+                raise ValueError(f"this snapshot comes from another installation: its key for {issuer} differs from the configured key")
         ledger = cls(public)
         for entry in state.entries:
             ledger.accept(entry)
@@ -549,12 +549,12 @@ class Ledger:
 def _parse(data: bytes) -> _State:
     head = len(MAGIC) + 1
     if not data.startswith(MAGIC) or len(data) < head + CHECKSUM:
-        raise ValueError("this is no snapshot of a ledger")
+        raise ValueError("the data is not a ledger snapshot: its header is missing or incomplete")
     if data[len(MAGIC)] != VERSION:
         raise ValueError(f"this snapshot of a ledger has version {data[len(MAGIC)]}, and this program reads version {VERSION}")
     body = data[head + CHECKSUM :]
     if blake2b(body, digest_size=CHECKSUM).digest() != data[head : head + CHECKSUM]:
-        raise ValueError("this snapshot of a ledger is damaged: its checksum does not fit")
+        raise ValueError("this snapshot of a ledger is damaged: its checksum does not match")
     try:
         return _decode(body)
     except msgspec.DecodeError as error:

@@ -230,7 +230,7 @@ class StoreAfterLog(CivicTrust):
     minimal: ClassVar[int] = 2
 
     class node(CivicTrustNode):  # noqa: N801
-        """A node that swaps issuing steps 4 and 5."""
+        """A node that logs a document before it stores it."""
 
         store_class = _UnsyncedStore
 
@@ -359,7 +359,7 @@ class RecoveredNotSynced(CivicTrust):
 
 
 class _StaysCutOff(Raft):
-    """Does not clear `_cut_off` when it hears from a leader."""
+    """Keeps believing that it cannot reach a majority, even after it hears from a leader."""
 
     def accept_leader(self, sender: str, term: int) -> bool:
         before = self._cut_off

@@ -453,7 +453,7 @@ class CivicTrustNode:
         return key
 
     async def _issue_with(self, key: str, document: Document) -> tuple[str, Value]:
-        """Perform issuing steps 1 to 6 with the given key."""
+        """Issue a document with the given key, by steps 1 to 6 of the module docstring."""
         digest = digest_of(document)
         with self._mark_issuing(digest):
             await self.host.killpoint("after-canonical-form")
@@ -483,13 +483,13 @@ class CivicTrustNode:
         return await self.confirm(signed.document, await self.issue_signed(signed)) if why is None else ("rejected", why)
 
     async def issue_signed(self, signed: Signed) -> tuple[str, Value]:
-        """Perform issuing steps 2 and 4 to 6 for an already signed document."""
+        """Issue an already signed document: write the intent, store the document, log it and end the intent."""
         with self._mark_issuing(signed.digest):
             await self.intents.begin(signed.document, signed.digest)
             return await self.store_and_log(signed)
 
     async def store_and_log(self, signed: Signed) -> tuple[str, Value]:
-        """Perform issuing steps 4 to 6.  Storing comes first, so that the log never refers to a missing document."""
+        """Store the document, log it and end the intent.  Storing comes first, so that the log never refers to a missing document."""
         if not await self.store_on_majority(signed):
             return ("retry", "the document could not be stored on a majority of nodes")
         await self.host.killpoint("after-cas-store")

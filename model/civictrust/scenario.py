@@ -289,14 +289,14 @@ class CivicTrust(Scenario):
 
     @operation(number=range(2, 8), overlap=(60.0, 0.5, 0.0), weight=0.15)
     async def rotate(self, client: Client, number: int, overlap: float) -> KeyChange:
-        """Give the notary a new key, under a name that may be taken, and read its keys back."""
+        """Rotate the issuer `notary` to a new key, whose name may already be in use.  Return the issuer's keys afterwards."""
         key, secret = f"{NOTARY}-{number}", client.random.randbytes(SECRET_SIZE)
         await _change_keys(client, ("rotate", NOTARY, key, secret, overlap))
         return KeyChange(key, public_of(secret).hex()[:8], await _read_notary_keys(client))
 
     @operation(ahead=(-1.0, -60.0, 3600.0), weight=0.15)
     async def revoke(self, client: Client, ahead: float) -> KeyChange:
-        """Revoke the notary's newest key as stolen `ahead` seconds from now, and read its keys back."""
+        """Revoke the newest key of the issuer `notary`, dating the theft `ahead` seconds from now.  Return its keys afterwards."""
         key, public, _ = (await _read_notary_keys(client))[-1]
         await _change_keys(client, ("revoke", key, wall_clock() + ahead))
         return KeyChange(key, public, await _read_notary_keys(client), ahead)
@@ -333,7 +333,7 @@ class CivicTrust(Scenario):
     # -- a stolen key -----------------------------------------------------------------------------
 
     def compromise(self, world: World, key: str) -> tuple[str, ...]:
-        """Give Mallory a copy of an issuer's key."""
+        """Send a copy of an issuer's key to Mallory, the host that forges documents."""
         secret = _keys.secrets.get(key)
         if secret is None:
             return ()
@@ -342,7 +342,7 @@ class CivicTrust(Scenario):
         return ("mallory",)
 
     def notice(self, world: World, key: str) -> None:
-        """Tell the operator to replace the stolen key, and warn Mallory."""
+        """Tell the operator to replace the stolen key, and tell the forging host Mallory that the theft was noticed."""
         world.tell("mallory", ("noticed", key))
         world.tell("operator", ("revoke", key, world.now - self._stolen.get(key, world.now)))
 

@@ -42,8 +42,8 @@ class Config(msgspec.Struct, frozen=True):
             times = f"heartbeat {self.heartbeat} s, election timeout {low} .. {high} s"
             raise ValueError(f"{times}: a heartbeat must be positive and shorter than every election timeout")
         if self.append_batch < 1:
-            raise ValueError(f"append_batch is {self.append_batch}: a message carries at least 1 entry")
+            raise ValueError(f"append_batch is {self.append_batch}: it must be at least 1 entry per message")
         if self.snapshot_chunk < 1:
-            raise ValueError(f"snapshot_chunk is {self.snapshot_chunk}: a message carries at least 1 byte of a snapshot")
+            raise ValueError(f"snapshot_chunk is {self.snapshot_chunk}: it must be at least 1 byte per message")
         if self.snapshot_every < 0:
             raise ValueError(f"snapshot_every is {self.snapshot_every}: give a number of entries, or 0 for no snapshots")

@@ -123,7 +123,10 @@ class Member:
             self.reconfigure()
 
     def reconfigure(self) -> None:
-        """Recompute the quorum and the replication targets after a membership change.  A leader keeps removed hosts as targets for now."""
+        """Recompute the quorum and the replication targets after a membership change.
+
+        A leader keeps replicating to removed hosts until they learn of their removal or stop responding.
+        """
         members, known = self.membership.members, self._targets
         self._own = 1 if self.name in members else 0
         self._quorum = len(members) // 2 + 1

@@ -35,7 +35,7 @@ def apply_member_change(members: Sequence[str], add: str | None, remove: str | N
         ValueError: Both or neither of `add` and `remove` are given.
     """
     if (add is None) == (remove is None):
-        raise ValueError(f"add={add!r}, remove={remove!r}: name one host, to be added or to be removed; they change one at a time")
+        raise ValueError(f"add={add!r}, remove={remove!r}: pass exactly one of the two, because members change one at a time")
     if add is not None:
         if add in members:
             raise MembershipError(f"{add} is a member already; the members are {', '.join(members)}")

@@ -202,7 +202,7 @@ class EffectRunner:
 
     def _snapshotting(self) -> Snapshotting:
         if not isinstance(self.machine, Snapshotting):
-            raise TypeError(f"{type(self.machine).__name__} has no snapshots: give it the methods snapshot and restore")
+            raise TypeError(f"{type(self.machine).__name__} does not support snapshots: give it the methods snapshot and restore")
         return self.machine
 
     def _plan_snapshot(self) -> None:

@@ -75,18 +75,20 @@ class Snapshot(msgspec.Struct, frozen=True):
             ValueError: `data` is damaged, has a newer version or is not a snapshot.
         """
         if not data.startswith(MARK) or len(data) < _BODY:
-            raise ValueError(f"these {len(data)} bytes are no snapshot: they do not begin as one does")
+            raise ValueError(f"these {len(data)} bytes are not a snapshot: the header is missing or incomplete")
         if data[len(MARK)] != VERSION:
             found = data[len(MARK)]
-            raise ValueError(f"the snapshot is of version {found} of the format, but this reads version {VERSION}: use a newer Killpoint")
+            raise ValueError(
+                f"the snapshot has version {found} of the format, but this program reads version {VERSION}: use a newer Killpoint"
+            )
         body = memoryview(data)[_BODY:]
         if _CHECKSUM.unpack_from(data, _BODY - _CHECKSUM.size) != (crc32(body),):
-            raise ValueError("the snapshot is damaged: its checksum does not fit its content")
+            raise ValueError("the snapshot is damaged: its checksum does not match its content")
         try:
             content = _decode_content(body)
             sessions = tuple(_row(row) for row in _rows(decode_value(content.sessions)))
         except (ValueError, RecursionError) as error:
-            raise ValueError(f"the snapshot is whole, but makes no sense: {error}") from error
+            raise ValueError(f"the snapshot has a valid checksum but invalid content: {error}") from error
         return cls(content.index, content.term, content.chain, content.members, sessions, content.data)
 
 
@@ -95,7 +97,7 @@ _decode_content = msgspec.msgpack.Decoder(_Content).decode
 
 def _rows(value: Value) -> tuple[Value, ...]:
     if not isinstance(value, tuple):
-        raise ValueError("its session table is no table")  # noqa: TRY004  # bad data, not a wrong call
+        raise ValueError("its session table is not a list of rows")  # noqa: TRY004  # bad data, not a wrong call
     return value
 
 
@@ -103,4 +105,4 @@ def _row(value: Value) -> SessionRow:
     match value:
         case (str(client), int(number), result):
             return client, number, result
-    raise ValueError(f"its session table has the row {value!r}")
+    raise ValueError(f"its session table has the row {value!r}, which is not (client, number, result)")

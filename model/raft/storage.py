@@ -83,7 +83,7 @@ class RaftStorage:
                 base = base or record.base
                 self._replay(record, entries, base)
             except ValueError as error:
-                raise WalCorruptionError(f"{self._path}: record {number} is whole, but makes no sense: {error}") from error
+                raise WalCorruptionError(f"{self._path}: record {number} has a valid checksum but invalid content: {error}") from error
             hard_state = record.hard_state or hard_state
         if not base:
             return Saved(hard_state, tuple(entries))
@@ -163,13 +163,13 @@ class RaftStorage:
         path = self._snapshot_path
         advice = "restore it from a copy, or remove this host's data and let it be replicated again under a new name"
         if not await self._disk.exists(path):
-            raise WalCorruptionError(f"{self._path} begins behind entry {base}, but there is no {path} with what was before: {advice}")
+            raise WalCorruptionError(f"{self._path} starts after entry {base}, but the snapshot {path} is missing: {advice}")
         try:
             snapshot = Snapshot.decode(await self._disk.read(path))
         except ValueError as error:
             raise WalCorruptionError(f"{path}: {error}; {advice}") from error
         if snapshot.index < base:
-            raise WalCorruptionError(f"{self._path} begins behind entry {base}, but {path} ends at entry {snapshot.index}: {advice}")
+            raise WalCorruptionError(f"{self._path} starts after entry {base}, but {path} ends at entry {snapshot.index}: {advice}")
         return snapshot
 
     def _replay(self, record: ReadRecord, entries: list[Entry], base: int) -> None:

@@ -44,7 +44,9 @@ class Changes:
         try:
             parts = self._update_parts(view, removed, added) if view.parts else ()
         except FileNotFoundError as error:
-            raise DamageError(f"{error.filename} is missing: restore it from a copy, or give it up with `shardex recover`") from error
+            raise DamageError(
+                f"{error.filename} is missing: restore it from a copy, or drop its postings with `shardex recover`"
+            ) from error
         return view._replace(parts=parts, removed=_merge_masks(view.removed, _marked(view.pending, removed, added)))
 
     def _put(self, pending: Rows, added: Rows) -> Rows:

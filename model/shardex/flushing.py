@@ -35,8 +35,8 @@ class Flush:
     def run(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
         """Write the shards that change.  Return the new manifest, which the caller must write, and the matching view.
 
-        `number` is the view's last transaction.  `sequence` is the first log record that may hold a later one.  Nearly empty shards are
-        dissolved, and shards with many removed postings are rewritten.
+        `number` is the view's last transaction.  `sequence` is the first log record that may hold a later one.  A nearly empty shard is
+        dropped, and its postings move to other shards.  A shard with many removed postings is rewritten.
 
         Raises:
             OSError, DamageError: A shard cannot be written or read.
@@ -81,7 +81,7 @@ class Flush:
         return manifest, View.of(parts, table)
 
     def rest(self, part: Part) -> Rows:
-        """Return the remaining postings of a dissolved shard, which must be placed again."""
+        """Return the remaining postings of a nearly empty shard that is being dropped.  They move to other shards."""
         return part.rows()
 
     def write_shard(self, path: Path, rows: Rows) -> None:

@@ -201,7 +201,10 @@ class Shardex:
         return index
 
     def _accept_log(self, replay: Replay, log: SegmentedLog) -> None:
-        """Check a log before opening changes it.  Record a lost end in the manifest first, because a new segment will hide the loss."""
+        """Check a log for damage before opening modifies it.
+
+        If the log's last records are lost, record that in the manifest now.  Opening starts a new segment, which would hide the loss.
+        """
         if any(not lost.last for lost in replay.check(log.report)) and tuple(replay.lost) != self.manifest.lost:
             self._generation += 1
             self.manifest = msgspec.structs.replace(self.manifest, generation=self._generation, lost=tuple(replay.lost))

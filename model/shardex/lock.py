@@ -19,7 +19,9 @@ FILE = "lock"
 
 
 class Lock:
-    """The write lock of an index, held from construction until `release`.  `work` is the activity to record, such as "recovering".
+    """The write lock of an index, held from construction until `release`.
+
+    `work` names the owner's activity, such as "recovering".  It stays in the lock file until a clean exit, so it reveals a crash.
 
     Raises:
         BusyError: Another process holds the lock.
@@ -67,7 +69,7 @@ class Lock:
 
 
 def read_crashed_activity(directory: Path) -> str | None:
-    """Return the activity of a crashed owner, an empty string after a clean exit, or None while the lock is held."""
+    """Return what the lock's last owner was doing when it crashed.  Return "" after a clean exit, or None while the lock is held."""
     try:
         descriptor = os.open(directory / FILE, os.O_RDONLY)
     except FileNotFoundError:

@@ -15,17 +15,17 @@ LOG, END_MARK = "log", "log.end"
 
 
 def open_mark(directory: Path) -> EndMark:
-    """Return the end mark of the index's log."""
+    """Return the log's `EndMark`, the file that records how far the log has reached."""
     return EndMark(directory / END_MARK, every_sync=True)
 
 
 def describe_missing_mark(directory: Path) -> str:
-    """Return a sentence about what cannot be checked without the end mark."""
+    """Describe the loss that cannot be detected without the log's `EndMark` file."""
     return f"the loss of the newest segment, because {directory / END_MARK} was missing or damaged; opening for writing creates it"
 
 
 def find_damage(directory: Path, manifest: Manifest, report: Report) -> list[Damage]:
-    """Return the damage in `report`, and the records that the manifest expects before the log starts or after it ends."""
+    """Return the damage in `report`, plus any records that the manifest needs but that are missing from either end of the log."""
     log, needed, damaged = str(directory / LOG), manifest.sequence, list(report.damaged)
     if not report.segments:
         if report.marked and not damaged and needed == 1:  # the index was still being created
@@ -53,6 +53,6 @@ def find_losses(manifest: Manifest, damaged: list[Damage]) -> list[Lost]:
 
 
 def build_refusal(damaged: list[Damage] | list[Lost]) -> DamageError:
-    """Return the error that refuses a damaged log."""
+    """Return the error to raise for a damaged log.  It describes the first damage and counts the others."""
     more = f" ({len(damaged) - 1} more places are damaged)" if len(damaged) > 1 else ""
     return DamageError(f"{damaged[0]}{more}: restore it from a copy, or save the rest with `shardex recover`")

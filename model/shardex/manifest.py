@@ -95,11 +95,13 @@ class Manifest(msgspec.Struct, frozen=True):
             raise ValueError("it is empty" if not data else "it is cut off")
         magic, version, checksum = _HEAD.unpack_from(data)
         if magic != MAGIC:
-            raise ValueError("it does not begin as a manifest does")
+            raise ValueError("it does not start with a manifest header")
         if version > VERSION:
-            raise DirectoryError(f"the index has version {version} of the format, and this reads version {VERSION}: use a newer Killpoint")
+            raise DirectoryError(
+                f"the index has version {version} of the format, but this program reads version {VERSION}: use a newer Killpoint"
+            )
         if crc32(data[_HEAD.size :]) != checksum:
-            raise ValueError("it is not what was written")
+            raise ValueError("its checksum does not match")
         return msgspec.msgpack.decode(data[_HEAD.size :], type=cls)
 
 
@@ -156,7 +158,7 @@ def check_manifests(directory: Path) -> tuple[Manifest, tuple[str, ...], bool]:
     if missing == len(FILES):
         raise DirectoryError(f"there is no index in {directory}: create one with `shardex build`")
     if not found and unreadable:  # a read error does not prove damage
-        raise StorageError(f"{'; '.join(wrong)}: look at the disk")
+        raise StorageError(f"{'; '.join(wrong)}: check the disk for errors, then try again")
     if not found:
-        raise DamageError(f"{'; '.join(wrong)}: restore one of the two from a copy")
+        raise DamageError(f"{'; '.join(wrong)}: restore either manifest file from a copy")
     return max(found, key=lambda manifest: manifest.generation), tuple(wrong), found[0].generation != found[-1].generation

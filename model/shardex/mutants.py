@@ -101,7 +101,7 @@ class TransactionInPieces(ShardexScenario):
     One fsync still covers all the records.  But a power loss during that fsync may keep the first and lose the others, so recovery restores
     half of a document.
 
-    Minimal trigger: 2 actions (add, with three postings; a power loss during its fsync that keeps what came first).
+    Minimal trigger: 2 actions (add, with three postings; a power loss during its fsync keeps only the first records).
     """
 
     minimal: ClassVar[int] = 2
@@ -193,7 +193,7 @@ class ManifestBeforeShards(ShardexScenario):
     The goal is that readers learn of new shards early.  A crash between the two steps leaves a manifest that lists missing files, and
     replay skips their transactions.
 
-    Minimal trigger: 3 actions (add; flush; the process is killed when the manifest has its name).
+    Minimal trigger: 3 actions (add; flush; the process is killed once the manifest is renamed into place).
     """
 
     minimal: ClassVar[int] = 3
@@ -224,7 +224,7 @@ class LogCutBeforeManifest(ShardexScenario):
     Both steps are needed, so their order looks unimportant.  But the old shards stay in effect until the manifest is renamed into place,
     and the transactions that they lack are no longer in the log.
 
-    Minimal trigger: 3 actions (two documents that begin a segment each; the process is killed when the first is gone).
+    Minimal trigger: 3 actions (add two documents, each in a new segment; the process is killed once the first segment is dropped).
     """
 
     minimal: ClassVar[int] = 3
@@ -318,7 +318,7 @@ class DocumentsSortedAlone(ShardexScenario):
     Sorted ids allow binary search and compress better.  The bug stays hidden while documents arrive in increasing order.  Otherwise a
     search finds the right vector but returns the wrong document.
 
-    Minimal trigger: 3 actions (two documents, the higher first; flush).
+    Minimal trigger: 3 actions (add two documents, the higher id first; flush).
     """
 
     minimal: ClassVar[int] = 3
@@ -400,7 +400,7 @@ class HalfWrittenManifest(ShardexScenario):
     The manifest has two files, and the first may have been written before the disk filled up.  That is harmless for logged transactions.
     But a large transaction bypasses the log, so it is reported as failed and then appears after a restart.
 
-    Minimal trigger: 3 actions (the disk is full when the first file is in place; add, with more postings than may wait; the process is
+    Minimal trigger: 3 actions (the disk fills up after the first manifest file; add enough postings to bypass the log; the process is
     killed).
     """
 
@@ -442,7 +442,7 @@ class SpareNotSynced(ShardexScenario):
     Reusing a segment syncs the directory anyway, just after writing the new header.  If power fails in between, the old segment returns
     with the wrong header, and the index looks damaged.  No data is lost, so a recovery that drops unreadable data hides the bug.
 
-    Minimal trigger: 4 actions (three documents that begin a segment each; a power loss when the third is about to get its name).
+    Minimal trigger: 4 actions (add three documents, each in a new segment; power fails just before the third segment is renamed).
     """
 
     minimal: ClassVar[int] = 4

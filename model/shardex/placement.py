@@ -62,7 +62,7 @@ def _find_direction(vectors: Vectors) -> Vectors:
 
 
 def _cut(leaning: Vectors) -> Mask:
-    """Mark the positive scores, but at least a quarter of all and at most three quarters."""
+    """Return a mask of the highest scores: the positive ones, adjusted to between a quarter and three quarters of all scores."""
     count = len(leaning)
     size = int(np.clip(np.count_nonzero(leaning > 0), max(count // 4, 1), count - max(count // 4, 1)))
     second = np.zeros(count, np.bool_)
@@ -84,7 +84,7 @@ def arrange(
 
 
 class _Placement(Mapping[int, Rows]):
-    """The members of each changed shard, as numbers of postings in a pool."""
+    """Maps the index of each changed shard to its rows.  It stores only `Pool` numbers, and builds the rows on each look-up."""
 
     def __init__(self, centroids: Vectors, load: Callable[[int], Rows], size: int, touched: Sequence[int]) -> None:
         self._pool = Pool()

@@ -16,7 +16,7 @@ Numbers = NDArray[np.intp]
 
 
 class Pool:
-    """Numbers the postings of all tables that are added, from 0."""
+    """A collection of posting tables that numbers all their postings consecutively from 0, without copying them."""
 
     def __init__(self) -> None:
         self._tables: list[Rows] = []
@@ -38,7 +38,10 @@ class Pool:
         return vectors
 
     def scan(self, numbers: Numbers, width: int = 0) -> Iterator[Vectors]:
-        """Yield the vectors of these postings in portions.  `width` is how many numbers the caller computes from each vector."""
+        """Yield the vectors of these postings in batches of about 1 MiB.
+
+        If the caller computes `width` values from each vector, the batches are small enough for those results too.
+        """
         step = rows_per_portion(max(width, self._tables[0].vectors.shape[1]))
         for start in range(0, len(numbers), step):
             yield self.take_vectors(numbers[start : start + step])

@@ -133,7 +133,7 @@ class Replay:
                 if self._strict and not self.follows(transaction):
                     # Runs of planted bugs observe this text, so changing it changes their digests.
                     gap = f"it has transaction {transaction.number}, which does not follow {self.number}"
-                    self._reject_record(sequence, f"is whole, but makes no sense: {gap}")
+                    self._reject_record(sequence, f"has a valid checksum but is out of sequence: {gap}")
                     continue
                 added = transaction.added(self._manifest.config.vector_size)
             except ValueError as error:

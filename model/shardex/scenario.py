@@ -124,14 +124,17 @@ def open_or_recover(host: Host, index_type: type[Shardex] | None, *, plainly: bo
 
 
 def observe_opening(host: Host, index: Shardex, wrong: tuple[str, ...]) -> None:
-    """Observe an opened index with all its losses.  The recovery that found a loss may have crashed before it could report it."""
+    """Report the opened index through `host.observe`.
+
+    Include the losses that earlier recoveries found, because those may have crashed before reporting them.
+    """
     lost = tuple((one.first, one.last, one.postings) for one in index.lost)
     files: dict[str, Value] = {"files": tuple((one.file, one.why) for one in index.lost)} if lost else {}
     host.observe(lost=lost, wrong=wrong, transactions=index.transactions, **files)
 
 
 def observe_publish_phase(host: Host, phase: str, done: int, total: int) -> None:
-    """Observe the phase `publish` once the new shards are written, so that faults can target the short time before the manifest is."""
+    """Report the phase `publish` after the last new shard is written, so that faults can hit just before the manifest write."""
     if phase == "write shards" and done == total:
         host.observe(phase="publish")
 
@@ -312,7 +315,7 @@ class ShardexScenario(Scenario):
 
     @operation(final=True, timeout=5.0)
     async def audit(self, client: Client) -> Value:
-        """Return the number of the last transaction, and the result of an exact search for each probe."""
+        """Return the number of the last transaction, and the result of an exact search for each of the scenario's query vectors."""
         return await ask(client, ("audit",))
 
 

@@ -220,9 +220,9 @@ class Shard:
         except OSError as error:  # a read error does not prove damage
             raise self._build_read_error(error) from error
         if len(data) < length:
-            raise self._build_damage_error(f"it ends within its {name}")
+            raise self._build_damage_error(f"it is truncated in its {name} section")
         if crc32(data.data) != (known if checksum is None else checksum):
-            raise self._build_damage_error(f"its {name} at offset {start} are not what was written")
+            raise self._build_damage_error(f"its {name} section has a wrong checksum at offset {start}")
         return data
 
     def _read(self, name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
@@ -253,12 +253,12 @@ class Shard:
 
     def _parse_head(self, data: bytes) -> dict[str, tuple[int, int, int]]:
         if len(data) < HEAD:
-            raise self._build_damage_error("it ends within its head")
+            raise self._build_damage_error("it is truncated in its header")
         magic, version, checksum = _START.unpack_from(data)
         if magic == MAGIC and version > VERSION:
             raise DamageError(f"{self.path} is written in version {version} of the format: use a newer Killpoint")
         if magic != MAGIC or crc32(data[_START.size :]) != checksum:
-            raise self._build_damage_error("its head is not what was written")
+            raise self._build_damage_error("its header has a wrong magic number or checksum")
         count, size, *described = _SIZES.unpack_from(data, _START.size)
         if (count, size) != (self.count, self._size):
             raise self._build_damage_error(f"it has {count} postings of {size} numbers, and should have {self.count} of {self._size}")

@@ -423,7 +423,7 @@ class Engine:
         self._expected = len(batch) + len(self._queue)
 
     async def gather(self, seconds: float) -> None:
-        """Wait up to `seconds` for as many commits as arrived around the previous batch."""
+        """Wait up to `seconds` for more commits to join the next batch.  Stop early once the expected number has arrived."""
         if seconds > IN_PLACE / 10:
             self._gathered = trio.Event()
             with trio.move_on_after(seconds):

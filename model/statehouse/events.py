@@ -90,7 +90,7 @@ class Archive:
         self.head = _decode_archive_head(head)
         check_format(self.head.format, self.head.version, ARCHIVE)
         if (self.head.first, self.head.last) != (first, last):
-            raise ValueError(f"it has events {self.head.first} to {self.head.last}, not {first} to {last}")
+            raise ValueError(f"it has events {self.head.first} to {self.head.last}, but should have {first} to {last}")
 
     def ids(self) -> list[str]:
         """Return the transaction ids in order."""
@@ -115,6 +115,6 @@ def check_format(name: str, version: int, expected: str) -> None:
         ValueError: The name is not `expected`, or the version is unsupported.
     """
     if name != expected:
-        raise ValueError(f"it holds {name[:40]!r}, not {expected!r}")
+        raise ValueError(f"its format is {name[:40]!r}, not {expected!r}")
     if version != VERSION:
-        raise ValueError(f"it has version {version} of the format, but this reads version {VERSION}: use a newer Killpoint")
+        raise ValueError(f"it has version {version} of the format, but this program reads version {VERSION}: use a newer Killpoint")

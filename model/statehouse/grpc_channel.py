@@ -111,7 +111,7 @@ class Channel:
             elif type(event) is Data:
                 self._split_messages(event.data, messages)
             elif type(event) is Reset:
-                raise LostError(f"the server gave the call up, with code {event.code}")
+                raise LostError(f"the server reset the call with HTTP/2 error code {event.code}")
             elif type(event) is Fields and event.ended:
                 self._http.reset(number, CANCEL)  # has an effect only if the server answered before it had the whole request
                 self.good = not self._leaving and not self._http.over
@@ -120,7 +120,7 @@ class Channel:
                 if error is not None:
                     raise error
         if self._http.over and not self._ended:
-            raise LostError(f"the server does not speak HTTP/2 as it should: {self._http.over}")
+            raise LostError(f"the server violated the HTTP/2 protocol: {self._http.over}")
         return messages
 
     def _split_messages(self, data: bytes, messages: list[bytes]) -> None:

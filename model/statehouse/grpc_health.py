@@ -48,7 +48,7 @@ class Health:
         return bytes(response.SerializeToString(deterministic=True))
 
     async def _watch(self, data: bytes) -> AsyncGenerator[bytes, None]:
-        """Stream the status and its one change.  The stream ends then, so that a watcher does not delay the shutdown."""
+        """Stream the current status, then NOT_SERVING at shutdown.  End the stream there, so that it does not delay the shutdown."""
         known = _read_service(data) in self._services
         if not self._stop.is_set():
             yield _encode_status("SERVING" if known else "SERVICE_UNKNOWN")

@@ -551,7 +551,7 @@ class Http2:
         if stream == 0:
             self._room += size
             if not size or self._room > LARGEST:
-                raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"the connection's window grows by {size}")
+                raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"invalid connection window increment {size}")
             self._push_all()
             return
         self._check_stream_id(stream)
@@ -560,7 +560,7 @@ class Http2:
             return
         state.room += size
         if not size or state.room > LARGEST:
-            raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"a stream's window grows by {size}")
+            raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"invalid stream window increment {size}")
         if state.waiting is not None:
             self._push(stream, state)
 

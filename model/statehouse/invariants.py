@@ -231,7 +231,10 @@ class IdleLosesNothing:
 
 
 class _LastCommit(NamedTuple):
-    """A daemon's last observation of `committed` and `pending`, with its event index.  `sure` transactions must survive a crash."""
+    """A daemon's last observation of `committed` and `pending`, with its event index.
+
+    `sure` is the number of transactions that must survive a crash.
+    """
 
     committed: int
     pending: int

@@ -406,7 +406,7 @@ class DeadlineAfterCommit(StatehouseScenario):
     If the disk is slow, the client gets an expiry error for a transaction that was committed.  The client repeats the work, which is then
     applied twice.
 
-    Minimal trigger: 2 actions (the disk is slow; stage, with little time).
+    Minimal trigger: 2 actions (the disk is slow; stage a transaction with a short timeout).
     """
 
     minimal: ClassVar[int] = 2

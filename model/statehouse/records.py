@@ -252,7 +252,7 @@ class Records:
         """
         commit_ts, _, operations = transaction.commit_ts, transaction.txn_id, transaction.operations
         if commit_ts != self.commit_ts + 1:
-            raise ValueError(f"transaction {commit_ts} follows transaction {self.commit_ts}")
+            raise ValueError(f"transaction {commit_ts} follows transaction {self.commit_ts}, but the numbers must be consecutive")
         agents = self._agents
         for item in operations:
             agent = (item.namespace, item.agent_id)
@@ -262,6 +262,8 @@ class Records:
             version = item.version
             before = cells.get(item.key, ABSENT).version
             if version != before + 1:
-                raise ValueError(f"transaction {commit_ts} writes version {version} of {item.key!r}, which has version {before}")
+                raise ValueError(
+                    f"transaction {commit_ts} writes version {version} of {item.key!r}, but the next version must be {before + 1}"
+                )
             cells[item.key] = Cell(item.value, version, commit_ts)
         self.commit_ts = commit_ts

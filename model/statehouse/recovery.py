@@ -194,7 +194,8 @@ class Recovery:
             self._log(f"repair: {problem}")
         if records.commit_ts > self._storage.last:
             raise DamageError(
-                f"{name} has transaction {records.commit_ts}, but the events end at {self._storage.last}: restore the directory from a copy"
+                f"{name} has transaction {records.commit_ts}, but the storage ends at {self._storage.last}: "
+                "restore the directory from a copy"
             )
         return name, records
 
@@ -210,7 +211,10 @@ class Recovery:
                 f"the events do not follow from the snapshot at {before}: {error}; remove that snapshot and start again"
             ) from error
         if records.commit_ts != self._storage.last:
-            raise DamageError(f"the events end at {records.commit_ts}, not at {self._storage.last}: restore the directory from a copy")
+            raise DamageError(
+                f"recovery replayed up to transaction {records.commit_ts}, but the storage ends at transaction {self._storage.last}: "
+                "restore the directory from a copy"
+            )
         return records.commit_ts - before
 
     def tell_repairs(self) -> None:

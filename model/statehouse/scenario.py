@@ -264,7 +264,7 @@ class StatehouseScenario(Scenario):
                     if attempt == ATTEMPTS:
                         raise Unknown(str(error)) from None
                 await trio.sleep(0.1)
-            raise AssertionError("the last attempt returns or raises")
+            raise AssertionError("unreachable: the last attempt must return or raise")
         except StatehouseError as error:  # a connection error before the commit is a definite failure
             raise Failed(str(error)) from None
 

@@ -80,14 +80,14 @@ def decode_snapshot(data: bytes, commit_ts: int) -> Records:
     """
     end = _END.search(data, max(len(data) - _END_SIZE, 0))
     if end is None:
-        raise ValueError("it has no checksum at its end, so it is incomplete or of another program")
+        raise ValueError("it has no checksum at its end, so it is incomplete or another program wrote it")
     if crc32(memoryview(data)[: end.start()]) != int(end[1], 16):
         raise ValueError("its checksum is wrong")
     found = _decode(data)
     if found.version != 1:
-        raise ValueError(f"it has version {found.version} of the format, but this reads version 1: use a newer Killpoint")
+        raise ValueError(f"it has version {found.version} of the format, but this program reads version 1: use a newer Killpoint")
     if found.commit_ts != commit_ts:
-        raise ValueError(f"it is of transaction {found.commit_ts}")
+        raise ValueError(f"it holds the state at transaction {found.commit_ts}, but its name says {commit_ts}")
     records = Records()
     for name, entry in found.state.items():
         namespace, agent_id, key = name.split(":", 2)

@@ -69,7 +69,7 @@ def check_order(transactions: Sequence[Transaction], first: int | None = None) -
     if transactions:
         for expected, transaction in enumerate(transactions, transactions[0].commit_ts if first is None else first):
             if transaction.commit_ts != expected:
-                raise ValueError(f"event {transaction.commit_ts} stands in the place of event {expected}")
+                raise ValueError(f"expected transaction {expected}, but found transaction {transaction.commit_ts}")
 
 
 class UnknownOutcomeError(StorageError):
@@ -100,7 +100,7 @@ class Storage(Protocol):
     def append(self, transactions: Sequence[Transaction]) -> None:
         """Append the transactions of one group commit.  They are durable on return.
 
-        Any transactions that are in doubt are durably dropped first.
+        A transaction is in doubt if its append raised `UnknownOutcomeError`.  Any such transactions are durably dropped first.
 
         Raises:
             OSError: None of the transactions was appended, and none will be.  Earlier ones may still be in doubt.

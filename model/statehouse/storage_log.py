@@ -108,7 +108,7 @@ class EventLog:
             transactions = self.join(decode_transactions([record for _, record in log.records()]))
             check_order(transactions)
         except ValueError as error:
-            raise DamageError(f"{self._directory} is whole, but makes no sense: {error}; {ADVICE}") from error
+            raise DamageError(f"{self._directory} has valid checksums but invalid content: {error}; {ADVICE}") from error
         first = transactions[0].commit_ts if transactions else log.next_sequence
         if first > archived + 1:
             raise DamageError(f"{self._directory} begins with event {first}, but {self._history} lacks event {archived + 1}: {ADVICE}")
@@ -134,7 +134,7 @@ class EventLog:
         old = OldLog.read(path)
         check_committed(path, old.base + len(old.transactions), committed)
         if old.base > archived:
-            raise DamageError(f"{path} begins behind event {old.base}, but {self._history} lacks event {archived + 1}: {ADVICE}")
+            raise DamageError(f"{path} starts after event {old.base}, but {self._history} lacks event {archived + 1}: {ADVICE}")
         for left in self._directory.iterdir() if self._directory.exists() else ():
             left.unlink()
         with SegmentedLog.open(self._directory, segment_size=self.segment_size) as log:

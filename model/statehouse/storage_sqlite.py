@@ -161,7 +161,7 @@ class SqliteStorage:
         """
         busy, _, _ = database.execute("pragma wal_checkpoint(truncate)").get
         if busy:
-            raise apsw.BusyError("the database is being read, and must be put in order first")
+            raise apsw.BusyError("a reader is blocking the checkpoint that must follow a failed fsync; try again")
         self._sync_wal()
         self.in_doubt = False
 

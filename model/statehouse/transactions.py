@@ -171,7 +171,7 @@ class Transactions:
         staged.writes[record] = value
 
     def whole(self, txn_id: str, writes: dict[RecordKey, bytes | None]) -> Staged:
-        """Register and return a transaction that arrived with all its writes.  It does not expire.
+        """Register and return a transaction that arrived with all its writes in one `Apply` call.  It does not expire.
 
         Raises:
             Finished: The id is already in use.
@@ -248,7 +248,10 @@ class Transactions:
                 self._fail(txn_id, "expired")
 
     def undecided(self, txn_id: str) -> None:
-        """Mark a transaction as undecided.  A staged one can be committed again, and one that arrived whole can be sent again."""
+        """Mark a transaction as undecided, which means that its commit may or may not have reached the disk.
+
+        The client can commit a staged transaction again, or repeat its `Apply` call.
+        """
         staged = self._staged[txn_id]
         if staged.deadline == inf:
             self.forget(txn_id)
@@ -262,15 +265,15 @@ class Transactions:
         return txn_id in self._undecided
 
     def decided(self) -> None:
-        """Record that no undecided transaction was committed.  Each will be committed only if its client retries."""
+        """Clear all undecided marks, once it is certain that none of those commits is on disk.  Their clients may retry them."""
         self._undecided.clear()
 
     def refuse(self, txn_id: str) -> None:
-        """Record a rejected whole transaction as aborted, so that a late duplicate is rejected too."""
+        """Record a rejected `Apply` transaction as aborted, so that a late duplicate is rejected too."""
         self._record_failure(txn_id, "aborted")
 
     def forget(self, txn_id: str) -> None:
-        """Drop a whole transaction without recording an outcome, so that it can be sent again."""
+        """Drop an `Apply` transaction without recording an outcome, so that it can be sent again."""
         self.held -= self._staged.pop(txn_id).size
 
     def _fail(self, txn_id: str, how: str) -> None:

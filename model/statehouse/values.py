@@ -84,10 +84,10 @@ def check_text(text: object) -> str:
 
 
 def write_object(struct: Any, value: Mapping[str, Json], room: int = DEPTH) -> None:
-    """Fill an empty `Struct` of `ORDERED_POOL`, using at most `room` levels.
+    """Copy a JSON object into an empty protobuf `Struct` from `ORDERED_POOL`.  `room` is the remaining message nesting depth.
 
     Raises:
-        MalformedError: the value is not a JSON object, or is nested too deeply.
+        MalformedError: The value is not a JSON object, or is nested too deeply.
     """
     if type(value) is not dict and not isinstance(value, Mapping):
         raise MalformedError(f"{value!r:.60} is not a JSON object: pass a dictionary")

@@ -36,10 +36,10 @@ def parse_checkpoint(text: str) -> Checkpoint:
         NoteError: The text is not a checkpoint.
     """
     if not text.endswith("\n"):
-        raise NoteError("a checkpoint ends with a newline, and this does not: it may have been cut off")
+        raise NoteError("the checkpoint does not end with a newline: it may have been cut off")
     lines = text[:-1].split("\n")
     if len(lines) < 3 or not all(lines):
-        raise NoteError("a checkpoint has at least three lines, origin, size and root, and none is empty")
+        raise NoteError("a checkpoint must have at least three lines (origin, size and root), and no empty line")
     origin, size, root, *extensions = lines
     hashed = decode_base64(root, "the root of the checkpoint")
     if len(hashed) != HASH_SIZE:
@@ -74,5 +74,5 @@ def parse_decimal(text: str, what: str) -> int:
         NoteError: `text` has another form.  `what` names the value in the message.
     """
     if not (text.isascii() and text.isdecimal()) or len(text) > 18 or str(int(text)) != text:
-        raise NoteError(f"{what} is a decimal number without leading zeros, not {text[:80]!r}")
+        raise NoteError(f"{what} must be a decimal number without leading zeros, not {text[:80]!r}")
     return int(text)

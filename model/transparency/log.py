@@ -94,7 +94,7 @@ class TransparencyLog:
             try:
                 self.state.replay(record)
             except ValueError as error:
-                raise WalCorruptionError(f"{PATH}: record {number} is whole, but makes no sense: {error}") from error
+                raise WalCorruptionError(f"{PATH}: record {number} has a valid checksum but invalid content: {error}") from error
         # The host may have crashed after syncing the latest checkpoint but before publishing it.
         self.announce(self.state.previous, self.state.published)
 

@@ -100,7 +100,7 @@ class MerkleTree:
         """
         size = self._resolve_size(size)
         if not 0 <= old <= size:
-            raise ValueError(f"a tree of {size} leaves has no earlier tree of {old}: give the smaller size first")
+            raise ValueError(f"the old size {old} is not between 0 and the new size {size}: give the smaller size first")
         if old in (0, size):
             return ()
         proof = []
@@ -121,7 +121,7 @@ class MerkleTree:
         if size is None:
             return len(self)
         if not 0 <= size <= len(self):
-            raise ValueError(f"the tree has {len(self)} leaves, not {size}")
+            raise ValueError(f"size {size} is out of range: the tree has {len(self)} leaves")
         return size
 
     def _subtree_hash(self, first: int, last: int) -> bytes:

@@ -104,7 +104,7 @@ def sign_note(text: str, name: str, secret: bytes) -> str:
     """
     _check_text(text)
     if not text.endswith("\n"):
-        raise NoteError("the text of a note ends with a newline")
+        raise NoteError("the text of a note must end with a newline")
     key = VerifierKey(name, public_key(secret))
     return f"{text}\n{_DASH}{name} {b64encode(key.key_id + _sign(secret, text.encode())).decode()}\n"
 
@@ -119,9 +119,9 @@ def parse_note(note: str) -> Note:
     _check_text(note)
     text, separator, lines = note.rpartition("\n\n")
     if not separator:
-        raise NoteError("a signed note has an empty line between its text and its signatures, and this has none")
+        raise NoteError("a signed note must have an empty line between its text and its signatures")
     if not lines.endswith("\n"):
-        raise NoteError("the last line of a signed note ends with a newline, and this does not: it may have been cut off")
+        raise NoteError("the signed note does not end with a newline: it may have been cut off")
     return Note(text + "\n", tuple(map(_parse_signature, lines[:-1].split("\n"))))
 
 
@@ -164,7 +164,7 @@ def decode_base64(text: str, what: str) -> bytes:
 def _parse_signature(line: str) -> NoteSignature:
     name, space, encoded = line.removeprefix(_DASH).partition(" ")
     if not line.startswith(_DASH) or not space:
-        raise NoteError(f"a signature line is a dash (U+2014), a name and a signature, but this line is: {line[:80]!r}")
+        raise NoteError(f"a signature line must be a dash (U+2014), a name and a signature, but this line is: {line[:80]!r}")
     _check_name(name)
     data = decode_base64(encoded, f"the signature by {name}")
     if len(data) <= KEY_ID_SIZE:
@@ -182,9 +182,9 @@ def _check_text(text: str) -> None:
         raise NoteError(f"a note of {len(text)} characters is too long: the limit is {MAX_SIZE}")
     found = _CONTROL.search(text)
     if found:
-        raise NoteError(f"a note has no control characters but newlines, and this has {found.group()!r} at character {found.start()}")
+        raise NoteError(f"a note must have no control characters except newlines, but has {found.group()!r} at character {found.start()}")
     if not _encodable(text):
-        raise NoteError("a note is UTF-8, and this has characters that cannot be encoded")
+        raise NoteError("the note has characters that cannot be encoded as UTF-8")
 
 
 def _encodable(text: str) -> bool:

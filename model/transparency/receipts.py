@@ -48,14 +48,14 @@ class Receipt(msgspec.Struct, frozen=True):
             head, _, checkpoint = data.decode().partition("\n\n")
             version, *lines = head.split("\n")
             if version != HEADER:
-                raise ReceiptError(f"a receipt begins with {HEADER}, not with {version[:80]!r}: this is none, or of another version")
+                raise ReceiptError(f"this is not a receipt, or has another version: it begins with {version[:80]!r} instead of {HEADER}")
             if len(lines) < 2 or not lines[0].startswith("extra ") or not lines[1].startswith("index "):
-                raise ReceiptError("a receipt names the digest that was logged (extra) and its place (index) in lines two and three")
+                raise ReceiptError("line 2 of a receipt must begin with 'extra ' (the digest), and line 3 with 'index ' (the leaf)")
             digest = _hash(lines[0].removeprefix("extra "), "the digest in the receipt")
             index = parse_decimal(lines[1].removeprefix("index "), "the index in the receipt")
             proof = tuple(_hash(line, f"hash {number} of the receipt's proof") for number, line in enumerate(lines[2:], 1))
         except UnicodeDecodeError as error:
-            raise ReceiptError(f"a receipt is UTF-8 text, and this is not, at byte {error.start}") from None
+            raise ReceiptError(f"the receipt is not valid UTF-8 at byte {error.start}") from None
         except NoteError as error:
             raise ReceiptError(str(error)) from None
         return cls(index, digest, proof, checkpoint)

@@ -82,7 +82,9 @@ class LogState:
             ValueError: `size` is below that of the previous checkpoint or above the number of leaves.
         """
         if not self.published <= size <= len(self):
-            raise ValueError(f"a checkpoint of {size} leaves does not follow one of {self.published} in a log of {len(self)}")
+            raise ValueError(
+                f"a checkpoint of {size} leaves is out of range: {self.published} are already published, and the log has {len(self)}"
+            )
         self._sizes.append(size)
         self._notes.append(note)
 
@@ -98,7 +100,7 @@ class LogState:
         elif kind == CHECKPOINT and len(body) > SIZE_BYTES:
             self.publish(int.from_bytes(body[:SIZE_BYTES]), body[SIZE_BYTES:].decode())
         else:
-            raise ValueError(f"it begins with {kind!r} and has {len(record)} bytes, which no record of version {VERSION} does")
+            raise ValueError(f"its type {kind!r} or its length of {len(record)} bytes is not valid in format version {VERSION}")
 
     # -- queries, which see only published leaves ----------------------------------------------------------
 

@@ -48,10 +48,10 @@ class End(NamedTuple):
 
 
 class EndMark:
-    """The mark of one log.  The log saves it durably when it is opened and when it starts a segment.
+    """A file that records how far a log has reached, so that the loss of the newest segment can be detected.
 
-    With `every_sync` the log also updates it after each sync, without syncing the mark.  That costs one write, and exposes damage to the
-    last records too, unless a power loss took the update.
+    The log saves it durably when it is opened and when it starts a segment.  With `every_sync` the log also updates it after each sync,
+    without syncing the mark.  That costs one write.  It reveals damage to the last records too, unless a power loss undoes the update.
     """
 
     def __init__(self, path: Path, *, every_sync: bool = False) -> None:
@@ -78,7 +78,9 @@ class EndMark:
         if magic != MAGIC or crc32(data[_HEAD.size : _HEAD.size + _BODY.size], version) != checksum:
             return None
         if version > VERSION:
-            raise DamageError(f"{self.path} has version {version} of the format, and this reads version {VERSION}: use a newer Killpoint")
+            raise DamageError(
+                f"{self.path} has version {version} of the format, but this program reads version {VERSION}: use a newer Killpoint"
+            )
         self._exists = True
         return End(*_BODY.unpack_from(data, _HEAD.size))
 
@@ -86,7 +88,7 @@ class EndMark:
         """Record the end durably.
 
         Raises:
-            OSError: the file holds this end or an earlier one.
+            OSError: The write or sync failed.  The file may still hold an earlier end.
         """
         opening = self._descriptor < 0
         try:
@@ -102,7 +104,10 @@ class EndMark:
         self._exists, self._updated = True, False
 
     def save_if_room(self, end: End) -> None:
-        """Save the end, unless there is no mark yet and the disk is full.  A log from before marks must still open on a full disk."""
+        """Save the end, but ignore a full disk if the mark does not exist yet.
+
+        A log that an older release wrote has no mark, and must still open on a full disk.
+        """
         try:
             self.save(end)
         except OSError as error:
@@ -119,7 +124,7 @@ class EndMark:
                 write_at(self._descriptor, end.encode(), 0)
 
     def sync(self) -> None:
-        """Make the last update durable, as far as the disk allows."""
+        """Sync the last update.  Ignore disk errors."""
         if self._updated and self._descriptor >= 0:
             self._updated = False
             with suppress(OSError):

@@ -75,7 +75,10 @@ def check_segments(
 
 
 def _survey_to_mark(segment: Segment, data: bytes, last: Survey, without_mark: list[Damage]) -> tuple[Survey, list[Damage]]:
-    """Check a newest segment that ends before its mark.  If the file was truncated, more records may be lost than the mark covers."""
+    """Return the survey and the damage of a newest segment that ends earlier than the log's `EndMark` records.
+
+    If the file was truncated, the number of lost records is reported as unknown, because the mark is only a lower bound.
+    """
     found = judge(segment, data, last)
     if found and found[-1].first == last.stop and without_mark and without_mark[-1].first is not None and without_mark[-1].last is None:
         cut = found[-1]

@@ -168,7 +168,7 @@ class WalFile:
             OSError: The disk is full, in which case the log is unchanged, or the disk has failed.
         """
         if self._end < 0:
-            raise OSError(errno.EIO, "the log must be recovered first", self._path)
+            raise OSError(errno.EIO, "the log must be recovered first: call recover()", self._path)
         frame = self._encode_frames((record,))
         if self._end > FIRST_FRAME and self._end + len(frame) > self._segment_size:
             await self._start_next_file()

@@ -135,7 +135,7 @@ def _classify_bad_frame(data: bytes, offset: int, records: list[bytes]) -> Scan:
     """Classify the bad frame at `offset`.  The log is corrupt if a valid frame follows or a newer version wrote it, and torn otherwise."""
     version = data[offset + len(MARK) : offset + len(MAGIC)]
     if not records and data.startswith(MARK) and version and version[0] > VERSION:
-        reason = f"written in version {version[0]} of the format, but this reads version {VERSION}: use a newer Killpoint"
+        reason = f"written in version {version[0]} of the format, but this program reads version {VERSION}: use a newer Killpoint"
         return Scan((), Ending.CORRUPT, 0, reason)
     expected = len(records)
     farthest = expected + (len(data) - offset) // HEADER_SIZE

@@ -39,12 +39,12 @@ class IgnoresMark(SegmentedLog):
     """A buggy log that writes its end mark but never checks itself against the mark."""
 
     def read_mark(self) -> End | None:
-        """Return an end that every log reaches."""
+        """Return the end of an empty log, so that the check against the mark always passes."""
         return End()
 
 
 class SkipsSpareSync(SegmentedLog):
-    """A buggy log that does not sync the directory after it renames segments to spares."""
+    """A buggy log that does not sync the directory after it renames old segments for reuse."""
 
     def settle_spares(self) -> None:
         """Skip the directory sync.  The start of the next segment syncs the directory anyway."""

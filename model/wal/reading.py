@@ -99,7 +99,7 @@ def judge(segment: Segment, data: bytes, found: Survey) -> list[Damage]:
     header = Header.decode(data)
     if header is not None and header.version > VERSION:
         written = f"{segment.path} was written in version {header.version} of the format"
-        raise DamageError(f"{written}, but this reads version {VERSION}: use a newer Killpoint")
+        raise DamageError(f"{written}, but this program reads version {VERSION}: use a newer Killpoint")
     name = str(segment.path)
     damaged: list[Damage] = []
     stop, end = segment.first, FIRST_FRAME

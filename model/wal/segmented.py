@@ -99,7 +99,7 @@ class SegmentedLog:
             ValueError: `segment_size` is out of range.
         """
         if not _PAGE // 8 <= segment_size <= LARGEST:
-            raise ValueError(f"a segment has {_PAGE // 8} to {LARGEST} bytes, not {segment_size}")
+            raise ValueError(f"segment_size must be {_PAGE // 8} to {LARGEST} bytes, not {segment_size}")
         log = cls(Path(directory), segment_size)
         log._mark = mark
         try:
@@ -246,12 +246,12 @@ class SegmentedLog:
             self._mark.update(End(self._segments[-1].epoch, self._segments[-1].first, self._durable))
 
     def sync_mark(self) -> None:
-        """Make the mark's latest update durable.  An error is ignored, because an earlier end is still true."""
+        """Make the end mark's latest update durable.  Ignore errors, because an earlier end is still a valid lower bound."""
         if self._mark is not None:
             self._mark.sync()
 
     def _save_mark(self, newest: Segment, durable: int) -> None:
-        """Record the newest segment, once its name is durable and before any record in it is acknowledged."""
+        """Record the newest segment in the end mark.  Call this once its name is durable, before acknowledging any of its records."""
         if self._mark is not None:
             self._mark.save_if_room(End(newest.epoch, newest.first, durable))
 
@@ -318,7 +318,7 @@ class SegmentedLog:
         return name
 
     def _has_spare(self, size: int) -> bool:
-        """Return whether the last spare has this size.  Forget spares that were deleted."""
+        """Return whether the last spare, an old segment file kept for reuse, has this size.  Forget spares that were deleted."""
         while self._spares:
             try:
                 return self._files.size(self._spares[-1]) == size
@@ -356,7 +356,10 @@ class SegmentedLog:
                 raise
 
     def settle_spares(self) -> None:
-        """Make the renaming of spares durable.  Otherwise a power loss could return a reused spare to the log with the wrong content."""
+        """Sync the directory after old segments were renamed for reuse.
+
+        Otherwise a power loss could give a reused file its old name back, with the wrong content.
+        """
         self._files.sync_names()
 
     def close(self) -> None:

@@ -30,7 +30,9 @@ def run(options: Namespace) -> int:
         pattern = next((node for name, node in found.items() if name != LOG), None)
         fresh = [name for name in changes if name != LOG and name not in cluster.nodes]
         if pattern is None and fresh:
-            raise BadInputError(f"{options.cluster} has no node folder to copy {fresh[0]}'s secrets from; run this in one that has")
+            raise BadInputError(
+                f"{options.cluster} has no node folder to copy {fresh[0]}'s secrets from; use a cluster folder that contains a node"
+            )
         for name in fresh:
             assert pattern is not None
             found[name] = msgspec.structs.replace(pattern, name=name)

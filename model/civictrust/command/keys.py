@@ -84,7 +84,10 @@ def _introduce(options: Namespace, client: Client) -> None:
 
 
 def _overlap_differs(options: Namespace, client: Client, own: Sequence[Row]) -> bool:
-    """Return True if an older key is accepted for longer than this command would allow.  Then the command is not a repeat."""
+    """Return True if one of the issuer's older keys stays valid for longer than this command allows.
+
+    The issuer's current keys then cannot be the result of an earlier run of the same command.
+    """
     older = {row["key"] for row in own if row["status"] == "overlap"}
     if not older or options.action != "rotate" or not options.overlap:
         return bool(older)

@@ -160,7 +160,7 @@ def _refuse_newer(data: Path) -> None:
         with path.open("rb") as file:
             header = Header.decode(file.read(FIRST_FRAME))
         if header is not None and header.version > VERSION:
-            newer = f"{path} was written in version {header.version} of the format, but this reads version {VERSION}"
+            newer = f"{path} was written in version {header.version} of the format, but this program reads version {VERSION}"
             raise BadInputError(f"{newer}: use a newer Killpoint")
 
 

@@ -23,7 +23,7 @@ def run(options: Namespace) -> int:
         advice = "it is stuck in the kernel, so restart its machine" if options.force else "it is hung, so repeat the command with --force"
         raise UnhealthyError(f"{error}; {advice}") from None
     if process is None and _serves_elsewhere(folder):
-        raise UnhealthyError(f"{folder.name} still serves, from another folder or machine; run this command there")
+        raise UnhealthyError(f"{folder.name} is still running from another folder or machine; run this command there")
     message = f"{folder.name} was not running" if process is None else f"{folder.name} has stopped (process {process})"
     show(options, {"name": folder.name, "process": process}, [message])
     return GOOD

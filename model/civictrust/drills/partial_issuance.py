@@ -53,7 +53,7 @@ def _partials(events: Iterable[Event]) -> Iterator[tuple[Observe, str, str]]:
 
 
 class _Recovery(msgspec.Struct, frozen=True):
-    """A sign that matches when recovery reports a partial issuance in one of `states`."""
+    """A drill expectation: recovery reports a partial issuance in one of `states`."""
 
     states: tuple[str, ...]
 
@@ -65,7 +65,7 @@ class _Recovery(msgspec.Struct, frozen=True):
         return None
 
     def instead(self, scene: Scene) -> str:  # noqa: ARG002  # the interface of signs
-        """Return the message to show if the sign never appeared."""
+        """Return the message to show if recovery made no such report."""
         return f"recovery reported no partial issuance as {' or '.join(self.states)}"
 
 

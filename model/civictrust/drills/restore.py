@@ -86,7 +86,7 @@ class RestoreValidator(PhasedDrill):
         before, report, _ = self._conducted(drill, "take_checkpoint()", timeout)
         taken = last_answer(before, "checkpoint")
         if taken is None or not isinstance(taken.result, bytes):
-            raise DrillError("the cluster gave no checkpoint")
+            raise DrillError("the cluster gave no checkpoint, so there is nothing to restore: no checkpoint request succeeded")
         schedule = _restore_schedule(taken.result, self.nodes, self.seed, timeout)
         after = run_on(schedule, RestoredCivicTrust, None if self.real is None else self.real / "restored")
         return _validate(before, after, taken.result, schedule, DrillResult(passed=True, reason="", report=report, schedule=schedule))

@@ -23,7 +23,7 @@ def _successful_calls(scene: Scene, function: str) -> Iterator[Operation]:
 
 
 class Answers(msgspec.Struct, frozen=True):
-    """A sign that every node hit by the fault promptly answers a poll with `word`."""
+    """A drill expectation: every node hit by the fault answers the same `poll` operation with the reply `word`."""
 
     word: str
 
@@ -44,7 +44,7 @@ class Answers(msgspec.Struct, frozen=True):
 
 
 class Anchoring(msgspec.Struct, frozen=True):
-    """A sign that some node has unanchored documents or, if `waiting` is False, that no node has any."""
+    """A drill expectation: some node has documents that await the transparency log or, if `waiting` is False, no node has any."""
 
     waiting: bool
 
@@ -69,7 +69,7 @@ def _unanchored(operation: Operation) -> list[int]:
 
 
 class Revoked(msgspec.Struct, frozen=True):
-    """A sign that a node reports the revocation of `key`."""
+    """A drill expectation: a node reports the revocation of `key`."""
 
     key: str
 
@@ -87,7 +87,7 @@ class Revoked(msgspec.Struct, frozen=True):
 
 
 class Accepted(msgspec.Struct, frozen=True):
-    """A sign that a node accepts a document signed with `key`."""
+    """A drill expectation: a node accepts a document signed with `key`."""
 
     key: str
 

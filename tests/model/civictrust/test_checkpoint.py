@@ -133,5 +133,5 @@ def test_a_part_longer_than_the_file_is_rejected() -> None:
     # A matching checksum does not prove that the writer produced a well-formed file.
     torn = WHOLE[: WHOLE.index(CONTENTS[0]) - 8] + (1 << 40).to_bytes(8, "little") + b"\xffend\xff\xff\xff\xff"
     _, documents = read_checkpoint(BytesIO(torn + sha256(torn).digest()))
-    with pytest.raises(ValueError, match="there is no whole part at byte"):
+    with pytest.raises(ValueError, match=r"the part at byte .* is incomplete"):
         list(documents)

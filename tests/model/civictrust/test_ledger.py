@@ -246,12 +246,12 @@ def test_a_loaded_ledger_behaves_like_the_original(before: list[tuple[object, ..
 def test_a_snapshot_is_whole_or_refused() -> None:
     data = stolen().snapshot()
     for length in range(len(data)):
-        with pytest.raises(ValueError, match=r"^this (is no )?snapshot of a ledger"):
+        with pytest.raises(ValueError, match=r"^(this snapshot of a ledger|the data is not a ledger snapshot)"):
             Ledger.load(KEYS.public, data[:length])
     for place in range(len(data)):
         damaged = bytearray(data)
         damaged[place] ^= 1 << place % 8
-        with pytest.raises(ValueError, match=r"^this (is no )?snapshot of a ledger"):
+        with pytest.raises(ValueError, match=r"^(this snapshot of a ledger|the data is not a ledger snapshot)"):
             Ledger.load(KEYS.public, bytes(damaged))
 
 
@@ -259,7 +259,7 @@ def test_a_snapshot_of_another_version_or_installation_is_named_as_such() -> Non
     data = stolen().snapshot()
     with pytest.raises(ValueError, match="has version 2, and this program reads version 1"):
         Ledger.load(KEYS.public, data[:3] + b"\x02" + data[4:])
-    with pytest.raises(ValueError, match="of another installation: its key of registry is not the one that is configured here"):
+    with pytest.raises(ValueError, match="from another installation: its key for registry differs from the configured key"):
         Ledger.load(KeyRing(("registry",), "another").public, data)
 
 

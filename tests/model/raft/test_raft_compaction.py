@@ -126,7 +126,7 @@ class CutsFirst(RaftStorage):
 
 
 def test_compacting_before_the_snapshot_is_durable_is_detected():
-    with pytest.raises(WalCorruptionError, match=r"raft.wal begins behind entry 2, but there is no raft.snapshot with what was before"):
+    with pytest.raises(WalCorruptionError, match=r"raft.wal starts after entry 2, but the snapshot raft.snapshot is missing"):
         trio.run(die_everywhere, CutsFirst)
 
 
@@ -141,7 +141,7 @@ def saved_files():
     [
         (lambda data: data[:-1] + bytes([data[-1] ^ 1]), "the snapshot is damaged"),
         (lambda data: data[:50], "the snapshot is damaged"),
-        (lambda _: b"", "are no snapshot"),
+        (lambda _: b"", "are not a snapshot"),
         (lambda data: data[:3] + b"\x02" + data[4:], "version 2 of the format"),
         (lambda _: snapshot(3, 1).encode(), "ends at entry 3"),
     ],

@@ -71,7 +71,7 @@ def test_invalid_changes_are_refused_with_a_clear_error():
             with pytest.raises(MembershipError, match=sentence):
                 await leader.change_members(**change)
         for change in ({}, {"add": "n4", "remove": "n1"}):
-            with pytest.raises(ValueError, match="name one host"):
+            with pytest.raises(ValueError, match="pass exactly one of the two"):
                 await leader.change_members(**change)
         with pytest.raises(NotLeaderError, match=f"ask {leader.host.name}"):
             await cluster.nodes[others(cluster, leader)[0]].change_members(remove="n1")

@@ -123,7 +123,7 @@ def test_a_state_machine_without_snapshots_keeps_its_whole_log_and_says_why():
         for number in range(20):
             await leader.propose(number)
         assert leader.core.log.base == 0
-        with pytest.raises(TypeError, match="Plain has no snapshots: give it the methods snapshot and restore"):
+        with pytest.raises(TypeError, match="Plain does not support snapshots: give it the methods snapshot and restore"):
             await leader.take_snapshot()
 
     simulate(scenario, config=COMPACTING)

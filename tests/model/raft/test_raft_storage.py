@@ -86,7 +86,7 @@ def wal_of(*records):
 
 def test_a_record_that_does_not_fit_those_before_it_is_corruption():
     gap = RaftStorage(Disk()).record(Persist(None, 3, (Entry(1),)))
-    with pytest.raises(WalCorruptionError, match="record 0 is whole, but makes no sense: it replaces entries from 3 on"):
+    with pytest.raises(WalCorruptionError, match="record 0 has a valid checksum but invalid content: it replaces entries from 3 on"):
         after(disk=wal_of(gap))
 
 

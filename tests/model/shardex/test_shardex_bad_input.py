@@ -101,7 +101,7 @@ def test_a_newer_format_is_distinguished_from_damage(tmp_path, index):
         data = bytearray(Manifest(SMALL).encode())
         data[8] = 9
         (tmp_path / "index" / name).write_bytes(data)
-    with pytest.raises(DirectoryError, match="the index has version 9 of the format, and this reads version 1: use a newer Killpoint"):
+    with pytest.raises(DirectoryError, match="version 9 of the format, but this program reads version 1: use a newer Killpoint"):
         Shardex.open(tmp_path / "index")
 
 

@@ -56,7 +56,7 @@ def test_damage_is_reported_rejected_and_dropped(shardex, tmp_path):
     assert (code, told["consistent"]) == (1, False)
     code, _, complaint = shardex("recover", "index", "--strict")
     assert code == 3
-    assert "it ends within its vectors" in complaint
+    assert "it is truncated in its vectors section" in complaint
     code, told, _ = shardex("recover", "index", "--json")
     assert (code, told["postings"], len(told["lost"])) == (1, 0, 1)
     assert "5 postings are lost" in told["lost"][0]

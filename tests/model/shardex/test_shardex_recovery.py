@@ -110,7 +110,7 @@ def test_whichever_manifest_is_damaged_the_other_is_a_whole_index(tmp_path):
             assert CrashRecovery(tmp_path / "index").detect_crash() == ()
     for name in FILES:
         (tmp_path / "index" / name).write_bytes(b"")
-    with pytest.raises(DamageError, match="restore one of the two from a copy"):
+    with pytest.raises(DamageError, match="restore either manifest file from a copy"):
         CrashRecovery(tmp_path / "index").recover()
 
 
@@ -222,6 +222,6 @@ def test_validation_finds_inconsistencies(tmp_path):
         assert "its centroid is not that of its postings" in wrong
         index._view = view
         flip(view.parts[0].shard.path, 500)
-        with pytest.raises(ShardexError, match="are not what was written"):
+        with pytest.raises(ShardexError, match="section has a wrong checksum"):
             view.parts[0].shard.check()
-        assert "are not what was written" in recovery.validate_consistency(index)[0]
+        assert "section has a wrong checksum" in recovery.validate_consistency(index)[0]

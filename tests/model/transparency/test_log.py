@@ -303,9 +303,9 @@ def test_a_client_tolerates_a_log_that_is_down() -> None:
 @pytest.mark.parametrize(
     ("record", "sentence"),
     [
-        (b"\x02L" + bytes(32), "which no record of version 1 does"),
-        (b"\x01L" + bytes(31), "has 33 bytes"),
-        (checkpoint_record(2, "note"), "a checkpoint of 2 leaves does not follow one of 0 in a log of 1"),
+        (b"\x02L" + bytes(32), "is not valid in format version 1"),
+        (b"\x01L" + bytes(31), "length of 33 bytes"),
+        (checkpoint_record(2, "note"), "a checkpoint of 2 leaves is out of range: 0 are already published, and the log has 1"),
     ],
 )
 def test_an_invalid_record_is_named_in_the_error(record: bytes, sentence: str) -> None:
@@ -315,7 +315,7 @@ def test_an_invalid_record_is_named_in_the_error(record: bytes, sentence: str) -
         for data in (leaves_record([bytes(32)]), record):
             await wal.append(data)
             await wal.sync()
-        with pytest.raises(WalCorruptionError, match=f"transparency.wal: record 1 is whole, but makes no sense: .*{sentence}"):
+        with pytest.raises(WalCorruptionError, match=f"transparency.wal: record 1 has a valid checksum but invalid content: .*{sentence}"):
             await TransparencyLog(host, SECRET, "log").run()
         done.append(True)
 

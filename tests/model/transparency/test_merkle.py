@@ -183,7 +183,7 @@ def test_out_of_range_arguments_raise() -> None:
     tree = MerkleTree(LEAVES)
     with pytest.raises(ValueError, match="a tree of 3 leaves has no leaf 3"):
         tree.inclusion_proof(3, 3)
-    with pytest.raises(ValueError, match="the tree has 8 leaves, not 9"):
+    with pytest.raises(ValueError, match="size 9 is out of range: the tree has 8 leaves"):
         tree.root(9)
-    with pytest.raises(ValueError, match="a tree of 4 leaves has no earlier tree of 5"):
+    with pytest.raises(ValueError, match="the old size 5 is not between 0 and the new size 4"):
         tree.consistency_proof(5, 4)

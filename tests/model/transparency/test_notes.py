@@ -75,8 +75,8 @@ SIGNED = sign_note("text\n", "log", SECRET)
         (SIGNED[:-1], "cut off"),
         (SIGNED.replace("text", "te\rxt"), "control characters"),
         (SIGNED.replace("text", "te\udc00xt"), "UTF-8"),
-        (SIGNED.replace("\u2014", "-"), "a signature line is a dash"),
-        (SIGNED + "\u2014 log\n", "a signature line is a dash"),
+        (SIGNED.replace("\u2014", "-"), "a signature line must be a dash"),
+        (SIGNED + "\u2014 log\n", "a signature line must be a dash"),
         (SIGNED.replace(" log ", " l+g "), "cannot be the name of a key"),
         (SIGNED.replace(" log ", " l\u00a0g "), "cannot be the name of a key"),
         (SIGNED.replace(" log ", " log !"), "is not base64"),
@@ -109,7 +109,7 @@ def test_a_malformed_key_is_refused(key: str, sentence: str) -> None:
     [
         (CHECKPOINT[:-1], "cut off"),
         ("log\n3\n", "at least three lines"),
-        (CHECKPOINT + "\n", "none is empty"),
+        (CHECKPOINT + "\n", "no empty line"),
         (CHECKPOINT.replace("\n2085", "\n02085"), "without leading zeros"),
         (CHECKPOINT.replace("\n2085", "\n-2085"), "without leading zeros"),
         (CHECKPOINT.replace("\n2085", "\n\u0662085"), "without leading zeros"),
@@ -157,8 +157,8 @@ def test_the_first_failed_receipt_check_is_named() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "sentence"),
     [
-        (b"tlog-proof@v1", b"tlog-proof@v2", "or of another version"),
-        (b"extra ", b"", "names the digest"),
+        (b"tlog-proof@v1", b"tlog-proof@v2", "or has another version"),
+        (b"extra ", b"", "line 2 of a receipt must begin"),
         (b"index 4", b"index 04", "without leading zeros"),
         (b"index 4\n", b"index 4\nAAAA\n", "hash 1 of the receipt's proof has 3 bytes"),
         (b"index 4\n", b"index 4\n?\n", "is not base64"),

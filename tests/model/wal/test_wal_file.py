@@ -152,7 +152,7 @@ def test_corruption_is_an_error_that_names_the_place(place, sentence):
 def test_a_file_of_a_newer_version_is_refused():
     disk = Disk()
     disk.cached["log"] = Header(1, 1, 0, version=3).encode()
-    with pytest.raises(WalCorruptionError, match="written in version 3 of the format, but this reads version 2: use a newer Killpoint"):
+    with pytest.raises(WalCorruptionError, match="version 3 of the format, but this program reads version 2: use a newer Killpoint"):
         fill(disk)
 
 

@@ -109,7 +109,7 @@ def test_a_newer_version_is_refused(tmp_path):
     fill(tmp_path, range(3)).close()
     path = tmp_path / names(tmp_path)[0]
     path.write_bytes(Header(1, 1, 512, version=3).encode() + path.read_bytes()[32:])
-    with pytest.raises(DamageError, match="written in version 3 of the format, but this reads version 2: use a newer Killpoint"):
+    with pytest.raises(DamageError, match="written in version 3 of the format, but this program reads version 2: use a newer Killpoint"):
         SegmentedLog.open(tmp_path)
 
 
@@ -126,7 +126,7 @@ def test_a_missing_segment_is_reported(tmp_path):
 
 def test_invalid_segment_sizes_are_rejected(tmp_path):
     for size in (0, 511, 2**31 + 1):
-        with pytest.raises(ValueError, match=f"a segment has 512 to 2147483648 bytes, not {size}"):
+        with pytest.raises(ValueError, match=f"segment_size must be 512 to 2147483648 bytes, not {size}"):
             SegmentedLog.open(tmp_path / "log", segment_size=size)
     assert not (tmp_path / "log").exists()
 
