@@ -108,7 +108,7 @@ class ServiceListener:
         except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError):
             return
         except (WireError, msgspec.MsgspecError) as error:
-            self._refuse(stream, f"it sent what makes no sense: {error}")
+            self._refuse(stream, f"it sent a malformed message: {error}")
         finally:
             await trio.aclose_forcefully(stream)
 
