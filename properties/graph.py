@@ -355,7 +355,7 @@ def _groups(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value
     reads: dict[Value, list[Operation]] = {}
     for operation in operations:
         if operation.function not in ("write", "read"):
-            raise ValueError(f"{operation.describe()}: cycles are known for registers with write and read only")
+            raise ValueError(f"{operation.describe()}: register_cycles supports only write and read operations")
         if operation.function == "read" and operation.ok:
             reads.setdefault(operation.result, []).append(operation)
         elif operation.function == "write" and (operation.ok or operation.pending):

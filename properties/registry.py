@@ -152,7 +152,7 @@ def _as_checker(name: str, found: object) -> Checker:
     if not _NAME.fullmatch(name):
         raise PluginError("a checker's name may contain only lowercase letters, digits, dashes and underscores")
     if checker.specialized is not None or checker.kind == "transactions":
-        raise PluginError("only built-in checkers can have a specialized algorithm or an isolation level")
+        raise PluginError("a plugin cannot set `specialized` or use `Isolation` as its model: give a Specification or a Workload alone")
     if isinstance(checker.keyless, str):
         raise PluginError(f"keyless must be a collection of function names, such as [{checker.keyless!r}]")
     if checker.kind == "specification":

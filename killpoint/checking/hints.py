@@ -233,7 +233,7 @@ def _called(operation: Operation) -> str:
 
 
 def _writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operation | None:
-    """Who wrote this value (behind its key, if there are keys), or else tried to and failed: if nobody knew that, it may have happened."""
+    """Return an operation that wrote `value`, or else one that tried and failed, or None.  `value` is (key, value) or (value,)."""
     found = None
     for one in operations:
         given = one.argument if len(value) > 1 else (one.argument,)

@@ -122,13 +122,13 @@ def _check_consistency(consistency: str, names: Sequence[str], isolation: str | 
         what = f"transactions take a session guarantee ({', '.join(GUARANTEES)}) or an isolation level"
         raise UnknownModelError(f"{what}: {kind} is neither")
     if all(checker is not None and checker.kind == "workload" for checker in map(find_checker, names)):
-        raise UnknownModelError(f"a consistency is for specifications and transactions, and {' and '.join(names)} is neither")
+        raise UnknownModelError(f"a consistency is for specifications and transactions, not for {' and '.join(names)}: leave it out")
     if kind == "k-atomic" and not (value.isascii() and value.isdigit() and int(value[:9]) > 0):
         raise UnknownModelError(f"k-atomic needs a number of versions, such as k-atomic=2, not {consistency!r}")
     if kind == "staleness" and not _is_time(value):
         raise UnknownModelError(f"staleness needs a number of seconds, such as staleness=0.5, not {consistency!r}")
     if given and kind not in ("k-atomic", "staleness"):
-        raise UnknownModelError(f"{kind} takes no number")
+        raise UnknownModelError(f"{kind} takes no number: write only {kind}")
 
 
 def _is_time(text: str) -> bool:

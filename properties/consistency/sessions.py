@@ -196,7 +196,11 @@ class SessionGuarantee:
 
 
 class Sessions:
-    """The visibility graph of reads and writes under the session edges `steps`.  `lists` gives the version order of list keys."""
+    """The graph of which reads and writes are visible to which.
+
+    `steps` names the pairs that are ordered within a session, such as `wr` for a write and a later read.  `lists` gives the version order
+    of list keys.
+    """
 
     def __init__(self, nodes: Sequence[SessionNode], steps: tuple[str, ...], lists: Mapping[Value, ListOrder]) -> None:
         self.nodes = nodes

@@ -50,7 +50,7 @@ Successors: TypeAlias = list[list[int]]
 class Dependencies:
     """The dependency graph.  Nodes 0 to n - 1 are transactions, and higher nodes are junctions.
 
-    `invoked` and `completed` hold event indices.
+    A junction is an extra node that links many readers to many writers with few edges.  `invoked` and `completed` hold event indices.
     """
 
     def __init__(self, invoked: Sequence[int], completed: Sequence[int]) -> None:

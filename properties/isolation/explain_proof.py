@@ -49,7 +49,7 @@ Edges: TypeAlias = Mapping[Edge, EdgeCause]
 
 
 class Constraint(NamedTuple):
-    """A constraint that requires one of two edges.  `format_steps` justifies each edge, and `said` introduces a case split.
+    """A constraint that requires one of two edges.  `reasons` justifies each edge, and `said` is the text that introduces a case split.
 
     A constraint may also have a single edge.  If `given` is set, that edge is required only when a path joins the two events of `given`.
     """

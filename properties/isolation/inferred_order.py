@@ -52,9 +52,9 @@ class Inference(NamedTuple):
 
 
 class ForcedEdges:
-    """The forced edges of a history.  The constructor adds them to the history's dependency graph.
+    """The `ww` and `rw` edges that no read reveals, but that must hold if the history has no cycle with at most one `rw` edge.
 
-    `reasons` maps (source, target, kind) to the cause of each edge.
+    The constructor adds them to the history's dependency graph.  `reasons` maps (source, target, kind) to the cause of each edge.
     """
 
     def __init__(self, history: Transactions) -> None:

@@ -102,7 +102,10 @@ class Transactions(ABC):
         """
 
     def layers(self) -> Mapping[Value, Sequence[int]]:
-        """Return the ordered writers of each key whose versions contain the earlier ones.  Lists have such keys, and registers do not."""
+        """Return the writers of each list key in append order.  Reading one append implies seeing all earlier ones.
+
+        Registers have no such order, so the default is empty.
+        """
         return {}
 
     def written(self, number: int) -> dict[Value, None]:

@@ -313,7 +313,10 @@ class LinearizationSearch:
             failed.setdefault(key, []).append(pending)
 
     def _look_ahead(self, rank: int, state: int) -> tuple[Lookahead, ...]:
-        """Compute and cache a lookahead condition for each upcoming demanding operation that this state refuses."""
+        """Compute and cache a lookahead condition for each upcoming operation that this state refuses.
+
+        Only demanding calls are examined: completed reads, and calls that some state has refused.
+        """
         lookaheads = self._lookaheads[rank]
         if lookaheads is None:
             lookaheads = self._lookaheads[rank] = {}

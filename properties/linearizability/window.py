@@ -29,7 +29,7 @@ Read: TypeAlias = tuple[int, int, int]
 class Window:
     """The open operations at each return of a history.  An operation's number is its index in invocation order.
 
-    `classes` and `pure` come from `Steps`.  Operations whose ids are in `optional` may be left out, so each gets an extra no-op candidate,
+    `classes` and `pure` come from `TransitionTable`.  Operations with ids in `optional` may be left out, so each gets a no-op candidate,
     the call `skip`, at its return.  An optional operation is never treated as equal to a mandatory one.
 
     Attributes:

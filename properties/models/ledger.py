@@ -163,7 +163,7 @@ class IssuanceLedger(Specification):
         return _request(other) == _request(call)
 
     def pure(self, call: Call) -> bool:
-        """Return True for observations.  Each fills in a placeholder at most once."""
+        """Return True for `lookup`, `revoked` and `audit`.  Their only effect is to fill in a log index that was still unknown."""
         return call.function in ("lookup", "revoked", "audit")
 
 

@@ -108,7 +108,7 @@ class CsvTable:
                 continue
             self._line = begun
             if any(cell.strip() for cell in cells[len(names) :]):
-                raise self.error(f"this row has {len(cells)} cells, and the header {len(names)} names")
+                raise self.error(f"this row has {len(cells)} cells, but the header has {len(names)} columns: quote cells with separators")
             try:
                 row = {name: _parse_cell(name, cell.strip()) for name, cell in zip(names, cells, strict=False) if name}
             except ValueError as wrong:

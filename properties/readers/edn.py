@@ -235,7 +235,7 @@ class EdnReader:
 
     def _close(self, token: str, stack: list[Open], prefixes: list[tuple[int, str]]) -> Form:
         if not stack:
-            raise self.error(f"a {token!r} closes nothing here")
+            raise self.error(f"a {token!r} has no matching opening bracket")
         opener, items, block, at = stack[-1]
         if CLOSERS[opener] != token:
             raise self.error(f"a {token!r} does not close the {opener!r} of line {_line(block, at)}")

@@ -89,7 +89,7 @@ class Shape(NamedTuple):
 
 
 class Shapes:
-    """The shapes seen so far, most recently used first.  `ignored` names the fields that the user declared irrelevant."""
+    """The key orders (shapes) of the EDN lines seen so far, most recently used first.  `ignored` names the fields to skip."""
 
     def __init__(self, ignored: Collection[str] = ()) -> None:
         self._unknown_fields = UnknownEdnFields(ignored)

@@ -130,7 +130,7 @@ def refuse_other_keys(records: Iterable[object], path: str) -> None:
         found = [] if key in first else [str(name) for name in first if normalize_field_name(name) in names]
         if found:
             where = f"is it in the field {' or '.join(found)}?"
-            raise ReadError(f"an operation has no {key}; {where} Call it {key}, or leave that out if it is something else", path)
+            raise ReadError(f"an operation has no {key}; {where} If so, rename it to {key}. If not, remove that field", path)
 
 
 def refuse_other_names(silent: Collection[str], records: Iterable[object], path: str) -> None:

@@ -185,7 +185,7 @@ class Times:
         if isinstance(time, bool) or not isinstance(time, int | float) or time != time or abs(time) == float("inf"):
             raise ValueError(f"{names[0]} must be a number, not {render(value_of(time))}")
         if self._unit not in (None, unit):
-            raise ValueError(f"{names[0]} is in another unit than the times before it")
+            raise ValueError(f"{names[0]} has a different unit from earlier times: use one unit throughout")
         self._unit = unit
         self._fractions = self._fractions or isinstance(time, float)
         return time
@@ -236,7 +236,7 @@ class Clock:
         if self.unit is None and latest > 0:
             raise ValueError(invalid_time_message(name, time))
         if self.unit not in (None, unit):
-            raise ValueError(f"{name} is in another unit than the times before it")
+            raise ValueError(f"{name} has a different unit from earlier times: use one unit throughout")
         self.unit = unit
         return when
 

@@ -105,7 +105,7 @@ def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] 
         raise ReadError("no operation has a return time: put it into a field named return", path)
     told = [span.result is not None or span.argument is not None for span in spans if span.function == "generate"]
     if told and not any(told):
-        raise ReadError("no generate has a result: rename the field that holds it to result", path)
+        raise ReadError("no generate operation has a result: put each generated id into a field named result", path)
     # If a query function never has a result field, its value is the result.
     answering = {span.function for span in spans if span.answers}
     asking = {span.function for span in spans if span.function.lower() in QUERY_FUNCTIONS} - answering
@@ -212,7 +212,7 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
     if not isinstance(process, int | str | None):
         raise ValueError(f"a process is a number or a name, and not {render(value_of(process))}")  # noqa: TRY004  # as above
     if function.lower() in QUERY_FUNCTIONS and isinstance(result, dict):
-        raise ValueError(f"the result of {function} is an object here: record only the returned value")
+        raise ValueError(f"the result of {function} is a JSON object: record only the returned value, without fields around it")
     value = argument_in(record, layout, function)
     answers = layout["result"] is not None
     if function == TRANSACTION and not answers:

@@ -61,7 +61,7 @@ class Elements:
                 ended = True
                 self._at += 1
             elif character != "{":
-                raise self.error(f"an operation is a map with process, type, f and value, and here is {character!r}")
+                raise self.error(f"an operation is a map with process, type, f and value, but this starts with {character!r}")
             else:
                 begun = True
                 yield self._element()

@@ -140,7 +140,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
         except RecursionError:
             raise ReadError(f"more than {DEEPEST} brackets are nested", path, number) from None
         except OverflowError:
-            raise ReadError(f"the index of an event is less than {LARGEST_INTEGER}", path, number) from None
+            raise ReadError(f"the index of an event must be less than {LARGEST_INTEGER}", path, number) from None
         except ValueError as error:
             raise ReadError(str(error), path, number) from None
     if len(columns.functions) == halt:
@@ -153,7 +153,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
 def _append_event(event: Event, columns: Columns, slots: dict[str, int]) -> None:
     """Append an event to the columns.  `slots` maps each process to the slot of its latest operation."""
     if event.time < 0:
-        raise ValueError(f"event {event.index} is at {event.time} s, before the beginning of time")
+        raise ValueError(f"event {event.index} is at {event.time} s, but times must not be negative")
     if isinstance(event, Invoke):
         process = sys.intern(event.process)
         kind, slot = INVOKE, len(columns.processes)
@@ -270,7 +270,7 @@ def _integer(text: str) -> int:
 
 def _float(text: str) -> float:
     if text not in ("inf", "-inf", "nan"):
-        raise ValueError("$float is inf, -inf or nan")
+        raise ValueError("$float must be inf, -inf or nan")
     return float(text)
 
 

@@ -144,7 +144,7 @@ class Recording:
         if time is None:
             time = TIMELESS
         elif not TIMELESS <= time < LATEST:
-            raise ValueError(f"the time of an operation is a number of nanoseconds since the beginning, and not {render(time)}")
+            raise ValueError(f"the time of an operation must be nanoseconds since the start of the test, not {render(time)}")
         if function is None:
             function = self._infer_function(value)
         if key is not None:
@@ -177,7 +177,7 @@ class Recording:
                 self._uninvoked += 1
                 open_slot = self._begin(process, function, argument_of(function, key, value))
             if open_slot is None:
-                raise ValueError(f"process {word(process)} ends {a(function)} ({kind}) that was never invoked, or ended before")
+                raise ValueError(f"process {word(process)} ends {a(function)} ({kind}) that was never invoked, or has already ended")
             slot = open_slot
             invoked = columns.functions[slot]
             if invoked != function:
@@ -311,7 +311,7 @@ class Recording:
         if index is not None:
             self._check_index(index)
         if time is not None and not TIMELESS <= time < LATEST:
-            raise ValueError(f"the time of an operation is a number of nanoseconds since the beginning, and not {render(time)}")
+            raise ValueError(f"the time of an operation must be nanoseconds since the start of the test, not {render(time)}")
         if not isinstance(function, str):
             raise ValueError("an operation of the nemesis needs an :f, the name of its action")  # noqa: TRY004  # callers catch ValueError
         if detail is None:
@@ -431,7 +431,7 @@ def _mapping(detail: Value) -> Mapping[str, Value]:
         return detail
     if isinstance(detail, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 and isinstance(pair[0], str) for pair in detail):
         return dict(detail)
-    raise ValueError(f"{DETAIL} is a map, and not {render(detail)}")
+    raise ValueError(f"{DETAIL} must be a map, not {render(detail)}")
 
 
 def _places_of_others(kinds: bytearray) -> list[int]:

@@ -80,7 +80,7 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
     first = results[late[0]]
     if not given and len(late) > 1 and any(all(equal_with_types(results[slot], done) for slot in late) for done in DONE):
         what = f"no {word(function)} has an argument, and each returned {render(first)}"
-        raise ValueError(f"{what}: record the value when it is called")
+        raise ValueError(f"{what}: record the argument in the invocation")
     if function.lower() == "write" and all(arguments[slot] is None and _is_pair(results[slot]) for slot in late):
         what = f"{render(first)} of {a(function)} may be a value, or a key and its value, as the call names none"
         raise ValueError(f"{what}: put the key into the field key, or record both when it is called")
@@ -107,8 +107,8 @@ def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) ->
             columns.arguments[slot] = ()
     if unknown := sorted(slots - known):
         who = f"{a(function)} of process {word(columns.processes[unknown[0]])}"
-        what = "has an unknown end, and no record has its value, so it may have written anything"
-        raise ValueError(f"{who} {what}: record the value when it is called")
+        what = "has an unknown outcome and no recorded value, so it may have written anything"
+        raise ValueError(f"{who} {what}: record the argument in the invocation")
 
 
 def _name_keys(columns: Columns) -> None:

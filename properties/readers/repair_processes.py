@@ -44,7 +44,7 @@ class SyntheticProcesses:
         fitting = [name for name, (called, given) in self._open.items() if called == function and _may_become(given, value)]
         if len(fitting) > 1:
             many = f"{len(fitting)} open operations match this completion"
-            raise ValueError(f"{many}, so each {function} needs a process")
+            raise ValueError(f"{many}, so each {function} needs a process: add a process field to its records")
         if not fitting:
             return None
         del self._open[fitting[0]]

@@ -63,7 +63,7 @@ def open_stream(path: str | Path, told: Told | None = None) -> Iterator[io.Buffe
         mode = Path(path).stat().st_mode
         for is_kind, kind in KINDS:
             if is_kind(mode):
-                raise ReadError(f"this is {kind}, not a file, so it cannot be read as a history; save what comes out of it to a file", name)
+                raise ReadError(f"this is {kind}, not a file, so it cannot be read as a history; save the history to a regular file", name)
         with Path(path).open("rb", buffering=0) as file:
             yield wrap_decompressed(file, name, told)
     except OSError as error:
@@ -85,7 +85,7 @@ def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | Non
         stream = io.BufferedReader(_DecompressedStream(_decompressor(packing, stream), packed, packing, name), BLOCK)
     head = stream.peek(TAR_OFFSET + len(TAR_MAGIC))
     if inner := _packing(head):
-        raise ReadError(f"this is {inner} inside {packing}: unpack it once, and read what comes out", name)
+        raise ReadError(f"this file is compressed twice ({inner} inside {packing}): decompress it first", name)
     archive = next((what for magic, what in ARCHIVES.items() if head.startswith(magic)), None)
     if head[TAR_OFFSET : TAR_OFFSET + len(TAR_MAGIC)] == TAR_MAGIC:
         archive = "a tar archive"

@@ -85,7 +85,7 @@ def _check_key(one: Operation) -> None:
     """Raise `SpecificationError` if an operation in a keyed history lacks its key."""
     asked, told = one.argument, one.result
     if not isinstance(asked, tuple) or len(asked) != 2:
-        raise malformed_error(CausalReverse.__name__, one, "it names no key, (key, value), though reads of this history do")
+        raise malformed_error(CausalReverse.__name__, one, "its argument must be (key, value), because this history's reads name keys")
     if one.function == "write" or not one.ok or told is None:
         return
     if not isinstance(told, tuple) or len(told) != 2 or told[0] != asked[0]:

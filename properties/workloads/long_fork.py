@@ -166,7 +166,8 @@ States: TypeAlias = dict[int, Operation]
 class _Group:
     """The reads of one set of keys.
 
-    `reads` holds one read per distinct result, sorted by the number of visible keys.  `first` maps each key to its rank.
+    `reads` holds one read per distinct result, sorted by the number of visible keys.  `first` maps each key to its rank, which is the index
+    of the first of these reads that shows the key.
     """
 
     def __init__(self, keys: Keys, states: States) -> None:

@@ -71,5 +71,5 @@ def common_loss_notes(history: History) -> list[str]:
         notes.append("operations are renumbered from 0")
     ends = [event for event in events if isinstance(event, Invoke | Complete)]
     if any(event.time < 0 for event in events):
-        raise ExportError(f"event {ends[0].index} is before the beginning of time, at {ends[0].time} s")
+        raise ExportError(f"event {ends[0].index} is at {ends[0].time} s, but times must not be negative")
     return notes

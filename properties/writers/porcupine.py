@@ -99,7 +99,7 @@ def _log_line(operation: Operation, process: int, kind: str) -> str:
     function, argument = operation.function, operation.argument
     if function == "cas":
         if not isinstance(argument, tuple) or len(argument) != 2:
-            raise _export_error(operation, "the argument of a cas is a pair")
+            raise _export_error(operation, "the argument of a cas must be (expected, new)")
         value = f"[{_natural(operation, argument[0])} {_natural(operation, argument[1])}]"
     elif function == "write":
         value = _natural(operation, argument)

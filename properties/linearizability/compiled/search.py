@@ -195,7 +195,11 @@ def remember(registers: Words, table: Words, sets: Words, now: Words, position: 
 
 @njit(cache=True)
 def hope(tables: Tables, demanding: Words, hopes: Words, rank: int, state: int) -> None:
-    """Fill `hopes[rank, state]` with a mask pair for each upcoming demanding operation that this state refuses.  -1 ends the list."""
+    """Compute the lookahead conditions for this return and state, and store them in `hopes[rank, state]`.  -1 ends the list.
+
+    There is one pair of masks from `helpers_of` for each upcoming operation that this state refuses.  Only demanding calls are examined:
+    completed reads, and calls that some state has refused.
+    """
     goal, farthest, witnesses = tables.limits[0], tables.limits[1], tables.limits[2]
     found = looked_at = 0
     for at in range(rank, min(rank + farthest, goal)):

@@ -282,7 +282,7 @@ class _Chains:
                 if after not in seen:
                     seen.add(after)
                     paths.append((after, [*path, swap]))
-        raise AssertionError(f"nothing shows that {render(value)} was there, so its maker should not count")
+        raise AssertionError(f"no operation observed {render(value)}, so its pending writer should have been dropped")
 
     def _chain(self, head: Value, until: Value) -> list[Value]:
         values = [head]

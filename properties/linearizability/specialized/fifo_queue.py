@@ -71,7 +71,7 @@ def _check_patterns(specification: FifoQueue, operations: Sequence[Operation]) -
 
 
 def _find_overtaking(intervals: Lifetimes) -> Conflict | None:
-    """Look for pattern 3 among the values that were dequeued."""
+    """Return a conflict if one dequeued value overtook another: it was enqueued strictly later, but dequeued strictly earlier."""
     taken = intervals.take_called
     # For each value, the earliest enqueue return among it and the values dequeued later.
     earliest = [*accumulate(reversed(intervals.put_returned[: len(taken)]), min, initial=NEVER)][::-1]

@@ -222,7 +222,7 @@ class KeyConflictBuilder:
                 )
                 return self._inversion_conflict(chain, early, after, late, before)
             latest = max(latest, *(one.invoked for one in members))
-        raise AssertionError(f"a chain that has an order is said to have none: {chain.texts}")
+        raise AssertionError(f"a chain was reported as out of order, but no inverted pair was found: {chain.texts}")
 
     def _inversion_conflict(self, chain: _Chain, early: Operation, after: int, late: Operation, before: int) -> Conflict:
         """Build the conflict for `early`, which returned before `late` was called but must be linearized after it.

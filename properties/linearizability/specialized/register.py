@@ -48,7 +48,10 @@ Zone: TypeAlias = tuple[int, int, Value]
 
 @dataclass(slots=True)
 class Zones:
-    """A list of zones, stored as parallel arrays for memory locality."""
+    """A list of zones, stored as parallel arrays for memory locality.
+
+    A zone is the interval between the first return and the last call among a value's write and reads.
+    """
 
     first: array[int] = field(default_factory=lambda: array("q"))
     last: array[int] = field(default_factory=lambda: array("q"))

@@ -163,7 +163,7 @@ def _duplicate_conflict(puts: Sequence[Operation], order: Sequence[int], takes: 
         if place in before:
             return Conflict((puts[place], before[place], take), f"{render(take.result)} was put in once and taken twice")
         before[place] = take
-    raise ValueError("each value was taken once")
+    raise ValueError("expected a value that was removed twice, but found none")
 
 
 def _renumber(times: list[Times], size: int) -> int:

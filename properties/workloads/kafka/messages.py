@@ -64,7 +64,7 @@ def _parse_sends(name: str, operation: Operation, returned: Value) -> Sequence[S
     for part, result in zip(asked, results, strict=True):
         if part[0] == "send":
             if len(part) != 3 or not isinstance(result, tuple) or len(result) != 3:
-                raise malformed_error(name, operation, "what is sent is (send, key, value)")
+                raise malformed_error(name, operation, "a send in a transaction must be (send, key, value)")
             offset = None if result[2] == part[2] else _offset(name, operation, result[2], part[2])
             messages.append((part[1], offset, part[2]))
     return messages

@@ -78,7 +78,7 @@ BAD = {
     '{"process":1,"type":"invoke","value":7}': "needs an :f",
     '{"process":1,"type":"begin","f":"read"}': "invoke, ok, fail or info, not 'begin'",
     '{"process":1,"type":"invoke","f":"read","time":"soon"}': "an ISO 8601 date, not 'soon'",
-    '{"process":1,"type":"invoke","f":"read","time":-2}': "nanoseconds since the beginning, and not -2",
+    '{"process":1,"type":"invoke","f":"read","time":-2}': "nanoseconds since the start of the test, not -2",
     '{"process":1,"type":"invoke","f":"read","time":1e999}': "out of range|whole number of nanoseconds, and not inf",
     '{"process":1,"type":"invoke","f":"read","value":NaN}': "malformed|NaN is not valid JSON",
     '{"process":1,"type":"invoke","f":"read","value":' + "9" * 10**6 + "}": "out of range|too many digits",
@@ -87,7 +87,7 @@ BAD = {
     '{"process":1,"type":"invoke","f":"read","value":{"$bytes":"0"}}': "hexadecimal",
     '{"process":1,"type":"invoke","f":"re\\nad"}': "name of a function cannot be",
     '{"process":0,"type":"invoke","f":"read"}': "still open",
-    '{"process":3,"type":"ok","f":"read"}': "never invoked, or ended before",
+    '{"process":3,"type":"ok","f":"read"}': "never invoked, or has already ended",
     "7": "no operation|a map with process",
     '{"process":1,"type"': "truncated",
 }

@@ -74,7 +74,7 @@ def test_an_argument_is_recovered_from_the_completion(
 @pytest.mark.parametrize("form", ALL)
 def test_an_unknown_write_without_a_value_is_rejected(form: str) -> None:
     begun = events((0, "invoke", "write", None), (0, "ok", "write", 1), (1, "invoke", "write", None))
-    with pytest.raises(ReadError, match="a write of process 1 has an unknown end, and no record has its value"):
+    with pytest.raises(ReadError, match="a write of process 1 has an unknown outcome and no recorded value"):
         history_of(ALL[form](begun))
     failed = history_of(ALL[form]([*begun, *events((1, "fail", "write", None))]))
     assert [one.argument for one in failed.operations] == [1, None]
@@ -235,5 +235,5 @@ def test_cells_that_differ_stay_different() -> None:
     assert [one.argument for one in history_of(table).operations] == [7, "007", 1.1, "1.10", "7", True, None, "x y", (7, 8)]
     with pytest.raises(ReadError, match="line 11: value is None, which could be a string or a missing value: leave the cell empty"):
         history_of(f"{table}99,invoke,write,None\n")
-    with pytest.raises(ReadError, match="line 11: this row has 5 cells, and the header 4 names"):
+    with pytest.raises(ReadError, match="line 11: this row has 5 cells, but the header has 4 columns"):
         history_of(f"{table}99,invoke,write,1,2\n")

@@ -89,7 +89,7 @@ def test_a_decompression_bomb_is_rejected(packing: str, junk: bytes, tmp_path: P
 
 
 def test_nested_compression_and_archives_are_rejected() -> None:
-    with pytest.raises(ReadError, match="this is zstd inside gzip: unpack it once"):
+    with pytest.raises(ReadError, match=r"compressed twice \(zstd inside gzip\): decompress it first"):
         decode(io.BytesIO(gzip.compress(zstandard.compress(LOG))), "h")
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as zipped:

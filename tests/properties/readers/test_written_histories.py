@@ -231,7 +231,7 @@ def test_uninformative_operations_are_dropped_for_porcupine() -> None:
             '{:process 0 :type :invoke :f :get :key "x" :value nil}\n{:process 0 :type :ok :f :get :key "x" :value 0}',
             "0 is not a string without quotes",
         ),
-        ("{:process 0 :type :invoke :f :cas :value 1}", "the argument of a cas is a pair"),
+        ("{:process 0 :type :invoke :f :cas :value 1}", "the argument of a cas must be"),
         ('{:process 0 :type :invoke :f :put :key "x" :value 3}', "3 is not a string without quotes"),
         ('{:process 0 :type :invoke :f :put :key "x" :value "a\\"b"}', "is not a string without quotes"),
     ],
