@@ -116,7 +116,7 @@ def with_faults(scenario: type[Scenario], names: str | None) -> type[Scenario]:
 
 
 def with_persistence(scenario: type[Scenario], persistence: str | None) -> type[Scenario]:
-    """Return the scenario with another persistence model, or as it is for None."""
+    """Return a variant of `scenario` with this persistence model, or `scenario` itself if `persistence` is None or already its model."""
     return scenario if persistence in (None, scenario.persistence) else _variant(scenario, {"persistence": persistence})
 
 

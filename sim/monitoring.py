@@ -142,7 +142,7 @@ def wrap_monitor_error(prop: Property | None, monitor: Monitor, error: Exception
     """Build the `PropertyError` for a monitor that raised `error`.  `event` is None if it raised in `finish`."""
     who = property_name(prop) if prop is not None else type(monitor).__name__
     when = f"when it was fed {_describe_event(event)}" if event is not None else f"at the end, after {seen:,} events"
-    return PropertyError(f"the property {who} failed to judge the run: {describe_user_error(error)}, {when}")
+    return PropertyError(f"the property {who} failed to check the run: {describe_user_error(error)}, {when}")
 
 
 def property_name(prop: Property) -> str:

@@ -118,7 +118,7 @@ class CrashSweep:
         With `sources`, the plan lists the modules that the run has loaded.
 
         Raises:
-            AuthorError: a property failed to judge the run, or its process died.
+            AuthorError: a property failed to check the run, or its process died.
         """
         if self._plan is None:
             rebind_imported_names()

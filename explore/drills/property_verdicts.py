@@ -43,4 +43,4 @@ def _verdict(prop: Property, record: Record) -> Verdict:
         budget = BUDGET if prop.budget is None else min(prop.budget, BUDGET)
         return replace(prop, budget=budget).judge(operations)
     except Exception as error:
-        raise PropertyError(f"the property {prop.name} failed to judge the run: {describe_user_error(error)}") from error
+        raise PropertyError(f"the property {prop.name} failed to check the run: {describe_user_error(error)}") from error

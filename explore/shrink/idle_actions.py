@@ -13,7 +13,7 @@ __all__ = ["without_idle"]
 
 
 def without_idle(record: Record) -> tuple[Action, ...]:
-    """Return the actions of a run that had an effect."""
+    """Return the run's actions, without calls that never began and faults that were never injected."""
     struck = {strike.action for strike in record.strikes if strike.struck}
     # After an operation with an unknown outcome, client "c1" continues as process "c1.2".
     begun = {(operation.process.partition(".")[0], operation.function, operation.invoked_at) for operation in record.history.operations}

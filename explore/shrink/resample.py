@@ -151,10 +151,10 @@ def draw_spaced_faults(clues: Clues, scenario: type[Scenario], number: int) -> S
 
 
 def torn_write_candidates(clues: Clues) -> Iterator[Schedule]:
-    """Yield short schedules without noise around the last power loss that found unsynced data.
+    """Yield short, noise-free schedules that try to reproduce the last power loss that hit unsynced data.
 
-    Each has a few calls, the power loss during one of them, and possibly a later kill.  In a noisy run every incarnation of a host has its
-    own noise, so such a simple failure can seem to need many irrelevant restarts.
+    Each has a few calls, a power loss during one of them, and possibly a later kill.  Noise differs after each restart, so in a noisy run
+    this simple failure can seem to need many irrelevant restarts.
     """
     blow = next((blow for blow in reversed(clues.blows) if not blow.idle), None)
     if blow is None or not isinstance(blow.action.fault, PowerLoss):

@@ -239,7 +239,10 @@ class _Past:
 
 @dataclass(frozen=True)
 class _Rule:
-    """A property that checks each search result against the preceding events.  `held` is the reason of a valid verdict."""
+    """The base class of properties that check each search result against the preceding events.
+
+    Subclasses implement `judge`, and set `held` to the message of the valid verdict.
+    """
 
     name: str = ""
     held: ClassVar[str] = ""

@@ -144,7 +144,11 @@ class ProofSearch:
                 yield (self._end(one), self._begin(other)), EdgeCause(WW, history.why(one, other, WW))
 
     def _order_constraints(self) -> Iterator[Constraint]:
-        """Yield the constraints of `polygraph.py` for each read and each other writer of its key, and for conflicting writers."""
+        """Yield the ordering constraints (see `polygraph.py`).
+
+        There is one for each pair of a read and another writer of its key.  If the level uses snapshots, there is also one for each pair of
+        writers of a key.
+        """
         writers: dict[Value, list[int]] = {}
         for number in self._numbers:
             for key in self._commits.writes[number]:

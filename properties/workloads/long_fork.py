@@ -190,7 +190,10 @@ class _Group:
 
 
 def _compare(groups: dict[Keys, States], findings: Findings) -> bool:
-    """Record all forks.  Return False if too many groups overlap to compare them all."""
+    """Record forks within each group and, if none was found, between groups that share keys.
+
+    Return False if the comparison limit is exceeded.
+    """
     if _are_disjoint(groups):
         for keys, states in groups.items():
             if len(states) > 1:

@@ -112,7 +112,7 @@ class _States:
         return _combine(tree, modes, {**self._durable, **hashes})
 
     def after(self, keep: str) -> bytes:
-        """Return the digest of the state after a power loss with `keep`."""
+        """Return the digest of the disk after a power loss.  `keep` selects the unsynced changes that survive, as in `PowerLoss.keep`."""
         kept = self.pending.select(keep)
         tree, modes = self.pending.tree(kept)
         contents = {inode: self.pending.content(inode, kept, keep) for inode in _files(tree)}

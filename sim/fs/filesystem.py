@@ -259,7 +259,10 @@ class FileSystem:
             self.write_to(inode, offset, data)
 
     def copy(self) -> Self:
-        """Return an independent copy, which has the stores into shared maps and no maps.  Cost: linear in the size of the disk."""
+        """Return an independent copy without memory maps.  Cost: linear in the size of the disk.
+
+        Data written through shared maps become pending writes in the copy.
+        """
         twin = deepcopy(self)
         twin.absorb_stores(unmap=True)
         return twin

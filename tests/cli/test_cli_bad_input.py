@@ -252,7 +252,7 @@ class Misjudged(Sound):
 def test_a_property_that_fails_is_named_with_its_line_and_with_the_schedule(killpoint: Killpoint) -> None:
     Path("broken.py").write_text(MISJUDGING)
     told = complaint(killpoint, "explore", "broken.py:Misjudged", "--seed", 5, "--start", 2, "--examples", 4)
-    assert "the property Broken failed to judge the run: KeyError: 'nothing'" in told
+    assert "the property Broken failed to check the run: KeyError: 'nothing'" in told
     assert "broken.py:7 in feed), when it was fed the invocation" in told
     again = "killpoint explore broken.py:Misjudged --seed 5 --examples 3 --start 2"
     assert f"This was schedule 2 of seed 5; to run it again: {again}" in told
@@ -344,7 +344,7 @@ def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_w
     assert str(file) in saved
     file.unlink()
     file.parent.rmdir()
-    assert "the property Breath failed to judge the run: IndexError" in told
+    assert "the property Breath failed to check the run: IndexError" in told
     assert "Raised while shrinking schedule " in told
     assert "to run it again: killpoint explore broken.py:Misjudged --seed 4 --examples " in told
 

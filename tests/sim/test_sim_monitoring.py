@@ -115,7 +115,7 @@ def refuses(*properties):
 
 def test_an_exception_in_feed_names_property_line_and_event():
     assert refuses(Property(FailsOnCall)) == (
-        f"the property Broken failed to judge the run: KeyError: 'missing' ({line(FailsOnCall.feed, 2)}), "
+        f"the property Broken failed to check the run: KeyError: 'missing' ({line(FailsOnCall.feed, 2)}), "
         "when it was fed the invocation ask() of c1 (event 5, at 0.100000 s)"
     )
 
@@ -162,7 +162,7 @@ def test_an_unknown_operation_is_reported_with_its_property():
         def step(self, state, call):
             raise SpecificationError("I know nothing")
 
-    assert refuses(Linearizable(Deaf())).startswith("the property Linearizable(Deaf) failed to judge the run: I know nothing (")
+    assert refuses(Linearizable(Deaf())).startswith("the property Linearizable(Deaf) failed to check the run: I know nothing (")
 
 
 @pytest.mark.parametrize(("given", "words"), [(Broken, "not its class: Broken()"), ("register", "'register'")])
