@@ -15,9 +15,9 @@ import msgspec
 import trio
 
 from ..properties.history import Value
-from ..sim.machine import PLAIN, REPLY, REQUEST, UnknownHost
+from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
-from ..sim.payload import encode, encode_observed
+from ..sim.payload import PLAIN, REPLY, REQUEST, encode, encode_observed
 from .control_channel import ControlChannel, Key, make_host_event
 from .disk import RealDisk
 from .link_filter import LinkFilter

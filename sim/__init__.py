@@ -8,7 +8,8 @@ listed by its dotted name belongs to that layer, not to the layer of its package
 1. Basics: `platform`, `forwarding`, `frames`, `user_errors`, `digest`, `payload`, `memory`, `trace`, `host`, `fs.models`.
 2. Data types of a run: `fault`, `mix`, `schedule`, `noise`, `record`, `call_targets`, `fault_ends`, `monitoring`, `targeting`.
 3. Devices: `clock`, `entropy`, `fs`, `disk`.
-4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `fs.locks`, `fs.process`, `sqlite`.
+4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `threaded`,
+   `fs.locks`, `fs.process`, `sqlite`.
    These packages import each other, because a blocking call needs all of them.
 5. One host: `machine`.
 6. Links between hosts: `net`.

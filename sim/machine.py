@@ -14,7 +14,7 @@ import inspect
 import os
 from binascii import crc32
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from errno import EIO, ENOSPC, errorcode
 from functools import cached_property, partial
 from math import inf
@@ -34,9 +34,12 @@ from .entropy import Entropy
 from .kernel.stack import NetworkStack
 from .memory import MemoryLimits
 from .noise import keyed_integer
+from .payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .runtime.trio_driver import Engine, HostClock
 from .runtime.trio_parts import ENDLESS, Parking, ResumeValue, TimedWait
 from .runtime.trio_sockets import hooks
+from .threaded.engine import ThreadEngine
+from .threaded.host import use_threads, use_trio
 
 if TYPE_CHECKING:
     from .fs.process import HostFiles
@@ -45,11 +48,9 @@ if TYPE_CHECKING:
     from .targeting import ArmedFault
     from .world import World
 
-__all__ = ["Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]
+__all__ = ["SEGMENT", "Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]
 
 GROWING = ("write", "append", "truncate")  # operations that may need more room
-
-PLAIN, REQUEST, REPLY, SEGMENT = 0, 1, 2, 3
 
 
 class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
@@ -65,7 +66,7 @@ class Machine:
     )
     """Attributes that every message reads are slots, for speed."""
 
-    def __init__(self, world: World, name: str, index: int, role: str, program: Callable[[SimHost], Awaitable[None]]) -> None:
+    def __init__(self, world: World, name: str, index: int, role: str, program: Callable[[SimHost], object]) -> None:
         self.world = world
         self.name = name
         self.index = index
@@ -89,7 +90,7 @@ class Machine:
         self.sockets = hooks(self)
         self.incarnation = 0
         self.handle: SimHost | None = None
-        self.engine: Engine | None = None
+        self.engine: Engine | ThreadEngine | None = None
         self.paused = False
         self.observed: dict[str, Value] = {}
         self.held: deque[Delivery] = deque()
@@ -127,20 +128,31 @@ class Machine:
         self.began = self.clock.wall()
         self.observed = {}
         handle = self.handle = self.handle_type(self)
-        world = self.world
-
-        async def other() -> None:
-            running = self.program(handle)
-            if not inspect.isawaitable(running):
-                raise TypeError(f"the program of {self.name}, {self.program!r}, must be an `async def`")
-            await running
-
-        # Avoid the wrapper where possible: each nested coroutine slows every resumption.
-        main = partial(self.program, handle) if inspect.iscoroutinefunction(self.program) else other
         self.clock.begin(switched_on=not self.powered)
         self.powered = True
-        self.engine = Engine(main, HostClock(world, self.clock))
+        main = partial(self.program, handle)
+        if self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
+            self._start_trio(main)
+        else:
+            use_threads(handle)
+            self.engine = ThreadEngine(self, main, self.world.loop)
+
+    def _start_trio(self, main: Callable[[], Any]) -> None:
+        self.engine = Engine(main, HostClock(self.world, self.clock))
         self.engine.equip(self.sockets)
+
+    def continue_on_trio(self) -> bool:
+        """Switch to the trio engine if a plain function, such as `lambda host: serve(host, 1)`, has returned a coroutine."""
+        if not isinstance(self.engine, ThreadEngine) or self.engine.trio_main is None:
+            return False
+        start, self.engine.trio_main = self.engine.trio_main, None
+
+        async def main() -> None:
+            await start()
+
+        use_trio(self.handle)
+        self._start_trio(main)
+        return True
 
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
@@ -161,7 +173,7 @@ class Machine:
             self.stack = NetworkStack(self)
         return self.stack
 
-    def install(self, program: Callable[[SimHost], Awaitable[None]], version: str) -> None:
+    def install(self, program: Callable[[SimHost], object], version: str) -> None:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
 
@@ -316,7 +328,7 @@ class SimHost:
             with trio.fail_after(timeout):  # trio validates the timeout
                 return await self.request(to, body, timeout=ENDLESS)
         engine, unused = self._machine.engine, self._unused
-        assert engine is not None
+        assert isinstance(engine, Engine)
         self._requests += 1
         number = self._requests
         reply = unused.pop() if unused else engine.awaited()
@@ -404,7 +416,7 @@ class SimDisk:
     async def _sleep(self, seconds: float) -> None:
         """Sleep for `seconds` by the host's clock, like `trio.sleep`."""
         engine, task = self._machine.engine, current_task()
-        assert engine is not None
+        assert isinstance(engine, Engine)
         bell = engine.bell(seconds, lambda: engine.reschedule(task, ResumeValue(None)))
 
         def abort(_: object) -> Abort:

@@ -24,6 +24,9 @@ _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 _open_fields: dict[type, tuple[str, ...] | None] = {}
 """For each type, the fields whose values must be checked every time.  None marks a mutable type."""
 
+PLAIN, REQUEST, REPLY, SEGMENT = 0, 1, 2, 3
+"""The forms of a message."""
+
 
 def encode(body: Value, sender: str, to: str) -> bytes:
     """Encode a message body as canonical bytes.

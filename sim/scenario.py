@@ -29,7 +29,7 @@ import importlib
 import inspect
 import re
 import sys
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from random import Random
@@ -133,7 +133,7 @@ class OperationSpec(msgspec.Struct, frozen=True):
     """
 
     name: str
-    function: Callable[..., Awaitable[Value]]
+    function: Callable[..., Any]
     arguments: Mapping[str, object]
     timeout: float
     weight: float
@@ -141,13 +141,13 @@ class OperationSpec(msgspec.Struct, frozen=True):
     types: Mapping[str, object]
 
 
-_Method = TypeVar("_Method", bound=Callable[..., Awaitable[Any]])
+_Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
 def operation(
     *misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
 ) -> Callable[[_Method], _Method]:
-    """Mark an async method of a scenario as a client operation.
+    """Mark a method of a scenario as a client operation.
 
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
@@ -195,6 +195,7 @@ class Scenario:
         settings: The values to draw each parameter of a run from, simplest first.
         calm: The virtual seconds between the end of the faults and the final operations.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
+        loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.
@@ -202,11 +203,11 @@ class Scenario:
     """
 
     name: ClassVar[str] = ""
-    hosts: Mapping[str, Callable[[Any], Awaitable[None]]] = {}
+    hosts: Mapping[str, Callable[[Any], object]] = {}
     clients: ClassVar[int] = 3
-    outsiders: Mapping[str, Callable[[Any], Awaitable[None]]] = {}
-    spares: Mapping[str, Callable[[Any], Awaitable[None]]] = {}
-    versions: Mapping[str, Mapping[str, Callable[[Any], Awaitable[None]]]] = {}
+    outsiders: Mapping[str, Callable[[Any], object]] = {}
+    spares: Mapping[str, Callable[[Any], object]] = {}
+    versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
     faults: ClassVar[FaultMix] = FaultMix()
     nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()
@@ -220,6 +221,7 @@ class Scenario:
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
     calm: ClassVar[float] = 3.0
     persistence: ClassVar[str] = POSIX
+    loop: ClassVar[str] = "trio"
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
@@ -382,7 +384,7 @@ def _with_bug(scenario: type[Scenario], mutant: type[Scenario]) -> type[Scenario
     return type(scenario.__name__, (scenario, mutant), members)
 
 
-_Programs = Mapping[str, Callable[[Any], Awaitable[None]]]
+_Programs = Mapping[str, Callable[[Any], object]]
 
 
 def _resize_hosts(scenario: type[Scenario], number: int) -> tuple[_Programs, _Programs]:

@@ -11,10 +11,12 @@ see events during the run, and the first violation stops it.
 from __future__ import annotations
 
 import gc
+import inspect
 import weakref
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
 
-from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
+from trio.lowlevel import Abort, current_task, wait_task_rescheduled
 
 from ..properties.history import INFO, Complete, History, Invoke, Outcome, Value
 from ..properties.invariants.safety import NoCrash
@@ -29,13 +31,14 @@ from .injection import has_active_faults, inject_fault, outcome_detail
 from .machine import Machine
 from .monitoring import check_events, finish_monitor, start_monitor, verdict_after_stop
 from .noise import NoiseSource
-from .operations import execute_operation
+from .operations import execute_operation, execute_without_trio
 from .payload import copy_values, encode_recorded
 from .record import ENDED, Record, Statistics, Strike
 from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
 from .targeting import ArmedFault
+from .threaded.waiter import Waiter, call_or_await
 from .trace import TraceEvent
 from .validation import first_scenario_problem
 from .world import World
@@ -58,7 +61,7 @@ class _ClientState:
         self.machine = machine
         self.processes = 1
         self.process = machine.name
-        self.task: Task | None = None
+        self.task: Any = None  # the trio task to wake, or the function that wakes a threaded client
         self.open: Invoke | None = None
 
 
@@ -146,7 +149,7 @@ class Session:
         self._release = _hold_collector(self)
         self.world = World(
             self.scenario.hosts,
-            clients=dict.fromkeys(kind.client_names(), self._serve),
+            clients=dict.fromkeys(kind.client_names(), self._client_program()),
             outsiders=self.scenario.outsiders,
             spares=self.scenario.spares,
             seed=seed,
@@ -156,6 +159,7 @@ class Session:
             uptime=uptime,
             persistence=persistence,
             trace=trace,
+            loop=kind.loop,
         )
         self.world.scenario = self.scenario
         self.world.on_death = self._died
@@ -375,13 +379,44 @@ class Session:
             ended, result, error = await execute_operation(self.scenario, spec, host, copy_values(action.arguments), limit)
             if desk.machine.handle is not host:  # the client was killed
                 return
-            try:
-                code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
-            except TypeError as unfit:
-                # The operation has returned, so a traceback would not show it.  Report a crash at its definition, which ends the run.
-                self.world.crash(desk.machine, "TypeError", str(unfit), defined_at(spec.function), ())
+            if not self._finish_call(desk, spec, invoke, ended, result, error):
                 await wait_task_rescheduled(lambda _: Abort.FAILED)
-            self._complete(desk, invoke, ended, result, error, code)
+
+    async def _serve_without_trio(self, host: Client) -> None:
+        """Run a client host like `_serve`, in an asyncio loop or a plain thread.  One loop serves all calls, so connection pools last."""
+        desk = self._desks[host.name]
+        while True:
+            called = Waiter()
+            desk.task = called.give
+            await called.wait()
+            spec, action, invoke = called.value.unwrap()
+            host.begin(invoke.time)
+            ended = await execute_without_trio(self.scenario, spec, host, copy_values(action.arguments))
+            if desk.machine.handle is not host:
+                return
+            if not self._finish_call(desk, spec, invoke, *ended):
+                await Waiter().wait()
+
+    def _client_program(self) -> Callable[[Client], object]:
+        """Return the program that suits the scenario's operations."""
+        if self.scenario.loop == "asyncio":
+            return self._serve_without_trio
+        if all(inspect.iscoroutinefunction(spec.function) for spec in self.operations.values()):
+            return self._serve
+        return lambda host: call_or_await(self._serve_without_trio(host))
+
+    def _finish_call(
+        self, desk: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
+    ) -> bool:
+        """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
+        try:
+            code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
+        except TypeError as unfit:
+            # The operation has returned, so a traceback would not show it.  Report a crash at its definition.
+            self.world.crash(desk.machine, "TypeError", str(unfit), defined_at(spec.function), ())
+            return False
+        self._complete(desk, invoke, ended, result, error, code)
+        return True
 
     def _complete(self, desk: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
         world = self.world

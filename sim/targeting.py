@@ -83,6 +83,8 @@ class Targeting(Generic[_Machine]):
     def __init__(self, world: _World[_Machine]) -> None:
         self.world = world
         self.crossing: _Machine | None = None
+        self.after_strike: Callable[..., None] | None = None
+        """Stops a simulated thread at the injection point where its host was killed or paused."""
 
     def resolve(self, target: str) -> _Machine | None:
         """Return the live machine that a host name or a role such as `leader` refers to, or None.
@@ -135,6 +137,8 @@ class Targeting(Generic[_Machine]):
                 self.world.fail(error)
             finally:
                 self.crossing = outer
+            if self.after_strike is not None:
+                self.after_strike(pausable=events[0] not in ("send", "deliver"))
 
     def has_unsynced(self, machine: _Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""

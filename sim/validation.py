@@ -54,8 +54,9 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
         else:
             for name, program in programs.items():
                 if not callable(program):
-                    yield f"the program of {name!r} is an `async def` with one argument, the host, and not {_kind(program)}"
+                    yield f"the program of {name!r} is a function with one argument, the host, and not {_kind(program)}"
     yield from _check_versions(scenario)
+    yield from _check_loop(scenario)
     if not scenario.hosts:
         yield "it has no hosts: set `hosts` to a mapping from names to programs"
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
@@ -103,7 +104,15 @@ def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
     for version, programs in scenario.versions.items():
         known = isinstance(programs, Mapping) and set(programs) <= {*scenario.hosts, *scenario.spares}
         if not known or not all(map(callable, programs.values())):
-            yield f"version {version!r} maps names of hosts to their programs, `async def`s with one argument, and not {programs!r}"
+            yield f"version {version!r} maps names of hosts to their programs, functions with one argument, and not {programs!r}"
+
+
+def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
+    if scenario.loop not in ("trio", "asyncio"):
+        yield f'`loop` is "trio" or "asyncio", and not {scenario.loop!r}'
+    plain = [name for name, spec in scenario.operations().items() if not inspect.iscoroutinefunction(spec.function)]
+    if scenario.loop == "trio" and 0 < len(plain) < len(scenario.operations()):
+        yield f'operation {plain[0]} must be an `async def` like the others; to mix both kinds, set `loop = "asyncio"`'
 
 
 def _check_spelling(scenario: type[Scenario]) -> Iterator[str]:
@@ -159,8 +168,8 @@ def _misnamed_operations(properties: Sequence[object], operations: Sequence[str]
 
 
 def _check_operation(name: str, function: Callable[..., object], arguments: tuple[str, ...]) -> Iterator[str]:
-    if not inspect.iscoroutinefunction(function):
-        yield f"operation {name} must be an `async def`"
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        yield f"operation {name} must return its result, and not yield it"
         return
     parameters = list(inspect.signature(function).parameters.values())[2:]
     takes = {parameter.name for parameter in parameters}

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import weakref
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
 from heapq import heapify, heappop, heappush
@@ -54,6 +54,8 @@ from .runtime.trio_driver import Engine, LivelockError, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
 from .targeting import Targeting
+from .threaded.context import stop_if_halted
+from .threaded.engine import ThreadEngine
 from .trace import TraceEvent
 
 if TYPE_CHECKING:
@@ -93,6 +95,7 @@ class World:
         uptime: The longest uptime of a machine at the start, in seconds.  With 0, all monotonic clocks equal the world's time.
         persistence: The disk model (see `fs/models.py`).
         trace: Record the full trace.
+        loop: The event loop of `async def` programs, `trio` or `asyncio`.
 
     Raises:
         ValueError: Two hosts have the same name.
@@ -138,11 +141,11 @@ class World:
 
     def __init__(
         self,
-        programs: Mapping[str, Callable[[Any], Awaitable[None]]],
+        programs: Mapping[str, Callable[[Any], object]],
         *,
-        clients: Mapping[str, Callable[[Any], Awaitable[None]]] | None = None,
-        outsiders: Mapping[str, Callable[[Any], Awaitable[None]]] | None = None,
-        spares: Mapping[str, Callable[[Any], Awaitable[None]]] | None = None,
+        clients: Mapping[str, Callable[[Any], object]] | None = None,
+        outsiders: Mapping[str, Callable[[Any], object]] | None = None,
+        spares: Mapping[str, Callable[[Any], object]] | None = None,
         seed: int = 0,
         noise: NoiseSource | None = None,
         settings: Mapping[str, Value] | None = None,
@@ -150,7 +153,9 @@ class World:
         uptime: int = UPTIME,
         persistence: str = POSIX,
         trace: bool = False,
+        loop: str = "trio",
     ) -> None:
+        self.loop = loop
         self.now: float = 0.0
         """The virtual time in seconds."""
         self.running: Machine | None = None
@@ -161,6 +166,7 @@ class World:
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.targeting: Targeting[Machine] = Targeting(self)
+        self.targeting.after_strike = stop_if_halted
         self.membership: Roster[Machine] = Roster(self)
         self.seed: int = seed
         self.settings = dict(settings or {})
@@ -173,7 +179,7 @@ class World:
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
         """The pending events."""
-        self._dead: list[tuple[Machine, Engine]] = []
+        self._dead: list[tuple[Machine, Engine | ThreadEngine]] = []
         self._buried = False
         self.estate: FinalizerTracker = FinalizerTracker()
         self.trap = TaskTrap(partial(arrange, self))
@@ -418,7 +424,10 @@ class World:
         if clock.blocked or machine.slow:
             stall_machine(self, machine)
         if engine.finished:
-            self._on_exit(machine, engine.error())
+            if machine.continue_on_trio():
+                self.run(machine)
+            else:
+                self._on_exit(machine, engine.error())
         elif deadline != machine.bound or machine.wake_at == inf:
             machine.bound = deadline
             moment = clock.in_world(deadline)
@@ -431,7 +440,7 @@ class World:
             self.crash(machine, "Exit", why, "", ())
             self._stop(machine)
 
-    def _handle_slice_error(self, machine: Machine, engine: Engine, error: BaseException) -> None:
+    def _handle_slice_error(self, machine: Machine, engine: Engine | ThreadEngine, error: BaseException) -> None:
         """Handle a slice that raised: a livelock, a watchdog timeout, an interrupt, or a damaged event loop."""
         self.running = None
         cause = self.drive.culprit(error.__cause__ or error)

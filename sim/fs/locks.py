@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..interpose import threads
-from ..kernel.waiting import SocketWaiters, wait_until_ready
+from ..kernel.waiting import SocketWaiters
 from .nodes import Node
 from .paths import fail
 
@@ -105,4 +104,4 @@ class FileLocks:
                 fail(errno.EWOULDBLOCK)
             if thread is None:
                 raise OSError(errno.EDEADLK, "a deadlock: the event loop waits for its own host's file lock; use trio.to_thread.run_sync")
-            thread.wait(partial(wait_until_ready, free, (self._waiting,), None))
+            thread.wait_until(free, (self._waiting,), None)

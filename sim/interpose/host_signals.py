@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
+from ..threaded.context import here, stop_if_halted
 from . import threads
 from .native import Native
 
@@ -45,6 +46,7 @@ class Signals:
 
     def __init__(self, handle: object) -> None:
         self.handle = handle
+        self.wakeup_descriptor = -1
         self.handlers: dict[int, Any] = {signal.SIGINT: signal.default_int_handler, signal.SIGPIPE: signal.SIG_IGN}
         self.timers: dict[int, tuple[float, float, object]] = {}
         """For each kind of timer: its due time on the host's clock, its interval, and a token that identifies this setting."""
@@ -64,7 +66,7 @@ def _check_signal(number: int) -> int:
 
 def _signal(machine: Machine, number: int, handler: Any) -> Any:
     """Simulate `signal.signal`."""
-    if threads.current() is not None:
+    if not threads.in_main_thread():
         raise ValueError("signal only works in main thread of the main interpreter")
     if handler not in (signal.SIG_IGN, signal.SIG_DFL) and not callable(handler):
         raise TypeError("signal handler must be signal.SIG_IGN, signal.SIG_DFL, or a callable object")
@@ -85,10 +87,14 @@ def _raise(machine: Machine, number: int) -> None:
     if handler is signal.default_int_handler:
         handler = _interrupt
     if callable(handler):
+        wakeup = machine.kernel().sockets.get(_signals_of(machine).wakeup_descriptor) if here.thread is not None else None
+        if wakeup is not None:
+            wakeup.send(bytes([number]))  # this is how asyncio learns of a signal
         handler(int(number), sys._getframe(1))
     elif handler == signal.SIG_DFL and number not in _IGNORED:
         if number in _STOPPING:
             machine.world.pause(machine)
+            stop_if_halted()
         else:
             name = signal.Signals(number).name if number in set(signal.Signals) else f"signal {int(number)}"
             die(machine, f"the program sent itself {name}, for which it has no handler", 128 + int(number))
@@ -97,6 +103,7 @@ def _raise(machine: Machine, number: int) -> None:
 def die(machine: Machine, why: str, status: int) -> NoReturn:
     """End the host's process at once, without cleanup.  This counts as a crash, whatever the status."""
     machine.world.exit_now(machine, why)
+    stop_if_halted()
     raise SystemExit(status)
 
 
@@ -120,9 +127,12 @@ def _setitimer(machine: Machine, which: int, seconds: float, interval: float = 0
         raise signal.ItimerError(errno.EINVAL, os.strerror(errno.EINVAL))
     before = _getitimer(machine, which)
     _signals_of(machine).timers.pop(which, None)
-    if seconds:
+    if seconds and here.thread is not None:
+        _start_timer(machine, which, seconds, interval, here.thread.engine.interrupt_main)
+    elif seconds:
         there = trio.lowlevel.current_trio_token
-        _start_timer(machine, which, seconds, interval, there() if threads.current() is None else trio.from_thread.run_sync(there))
+        token = there() if threads.current() is None else trio.from_thread.run_sync(there)
+        _start_timer(machine, which, seconds, interval, token.run_sync_soon)
     return before
 
 
@@ -131,7 +141,7 @@ def _getitimer(machine: Machine, which: int) -> tuple[float, float]:
     return (max(due - machine.clock.monotonic(), 1e-6) if due else 0.0), interval
 
 
-def _start_timer(machine: Machine, which: int, seconds: float, interval: float, token: trio.lowlevel.TrioToken) -> None:
+def _start_timer(machine: Machine, which: int, seconds: float, interval: float, run_soon: Callable[[Callable[[], None]], None]) -> None:
     signals, mark = _signals_of(machine), object()
     due = machine.clock.monotonic() + seconds
     signals.timers[which] = due, interval, mark
@@ -141,12 +151,12 @@ def _start_timer(machine: Machine, which: int, seconds: float, interval: float, 
         if signals.timers.get(which, (0.0, 0.0, None))[2] is mark:
             del signals.timers[which]
             if interval:
-                _start_timer(machine, which, interval, interval, token)
+                _start_timer(machine, which, interval, interval, run_soon)
             _raise(machine, _INTERVALS[which])
 
     def later() -> None:
         if machine.handle is signals.handle and signals.timers.get(which, (0.0, 0.0, None))[2] is mark:
-            token.run_sync_soon(ring)
+            run_soon(ring)
             machine.world.run(machine)
 
     machine.world.schedule_timer(machine.world.now + seconds / machine.clock.rate, machine, later)
@@ -155,6 +165,13 @@ def _start_timer(machine: Machine, which: int, seconds: float, interval: float, 
 def _alarm(machine: Machine, seconds: int) -> int:
     left, _ = _setitimer(machine, signal.ITIMER_REAL, float(seconds))
     return -int(-left // 1)
+
+
+def _set_wakeup_fd(machine: Machine, descriptor: int, /, *, warn_on_full_buffer: bool = True) -> int:
+    """Simulate `signal.set_wakeup_fd`."""
+    signals = _signals_of(machine)
+    before, signals.wakeup_descriptor = signals.wakeup_descriptor, descriptor
+    return before
 
 
 def _nothing(_machine: Machine, *_: Any) -> None:
@@ -173,6 +190,7 @@ def _modules() -> tuple[tuple[Any, str, Callable[..., Any]], ...]:
         "alarm": _alarm,
         "setitimer": _setitimer,
         "getitimer": _getitimer,
+        "set_wakeup_fd": _set_wakeup_fd,
         "siginterrupt": _nothing,
         "pthread_sigmask": _mask,
     }

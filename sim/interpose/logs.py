@@ -94,7 +94,7 @@ def _wrap_record_init(real: Callable[..., None]) -> Callable[..., None]:
         if machine is not None:
             record.relativeCreated = round((record.created - machine.began) * 1000, 3)
             # Real threads are reused, so derive the id from the thread's name.  The main thread gets the process id.
-            record.thread = record.process if threads.current() is None else crc32((record.threadName or "").encode())
+            record.thread = record.process if threads.in_main_thread() else crc32((record.threadName or "").encode())
 
     return begin
 

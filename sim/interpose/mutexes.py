@@ -9,13 +9,17 @@ from __future__ import annotations
 
 import queue
 import threading
+from _thread import RLock, allocate_lock
 from collections import deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import outcome
 import trio
 from trio.lowlevel import Abort, Task, checkpoint, current_task, wait_task_rescheduled
 
+from ..threaded.context import dispatch, here
+from ..threaded.locks import LOCK_METHODS, RLOCK_METHODS
 from . import threads
 
 if TYPE_CHECKING:
@@ -81,7 +85,7 @@ class HostLock:
 
     def _wait(self, seconds: float) -> bool:
         thread = threads.current()
-        if thread is None:
+        if not isinstance(thread, threads.HostThread):
             if seconds == float("inf"):
                 what = f"the event loop of {self._machine.name} waits without a time-out for a lock that is taken"
                 raise RuntimeError(f"{what}, which would deadlock: wait in trio.to_thread.run_sync, or use trio's own locks")
@@ -122,19 +126,42 @@ class HostLock:
         """Do nothing, because hosts cannot fork."""
 
 
+def _for_both_engines(kind: Any, methods: dict[str, Callable[..., Any]]) -> Any:
+    """Return a subclass of a lock that also works in the simulated threads of a threaded host."""
+    return type(
+        kind.__name__, (kind,), {name: dispatch(getattr(kind, name), each) for name, each in methods.items() if hasattr(kind, name)}
+    )
+
+
+_EitherLock = _for_both_engines(HostLock, LOCK_METHODS)
+_EitherRLock = _for_both_engines(threading._PyRLock, RLOCK_METHODS)  # type: ignore[attr-defined]
+_RealQueue = queue.SimpleQueue
+
+
+def _lock(machine: Machine) -> Any:
+    """Return a lock for the calling host.  Threaded hosts use real locks, whose methods `threaded/locks.py` replaces."""
+    if here.thread is None:
+        return HostLock(machine)
+    return _EitherLock(machine) if here.thread.engine.may_be_trio else allocate_lock()
+
+
 def _recursive(_machine: Machine, *_: Any) -> Any:
-    """Return the pure-Python `RLock`, which is built on a simulated lock."""
-    return threading._PyRLock()  # type: ignore[attr-defined]
+    """Return a reentrant lock for the calling host.  The pure-Python one is built on `_lock`."""
+    if here.thread is None:
+        return threading._PyRLock()  # type: ignore[attr-defined]
+    return _EitherRLock() if here.thread.engine.may_be_trio else RLock()
 
 
 def _simple_queue(_machine: Machine) -> Any:
-    """Return the pure-Python `SimpleQueue`, which is built on a simulated lock."""
+    """Return a `SimpleQueue` for the calling host.  The pure-Python one is built on `_lock`."""
+    if here.thread is not None and not here.thread.engine.may_be_trio:
+        return _RealQueue()
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
 
 
 REPLACED = (
-    (threading, "_allocate_lock", HostLock),
-    (threading, "Lock", HostLock),
+    (threading, "_allocate_lock", _lock),
+    (threading, "Lock", _lock),
     (threading, "RLock", _recursive),
     (queue, "SimpleQueue", _simple_queue),
 )

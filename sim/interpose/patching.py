@@ -26,6 +26,7 @@ from ..kernel.socket import SimSocket
 from ..runtime import finalizers
 from ..runtime.trio_parts import SLEEPING
 from ..runtime.trio_sockets import MODULES, TrioSocket, make
+from ..threaded.threading_api import IDENTITY
 from . import current as running
 from . import dns as names
 from . import escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, times
@@ -164,6 +165,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *((select, name, _dispatch(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
     *((kind, at, staticmethod(_dispatch(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
     *logs.REPLACED,
+    *IDENTITY,
     *finalizers.REPLACED,
     (platform, "node", _dispatch(platform.node, lambda machine: machine.name)),
     (uuid, "uuid1", _dispatch(uuid.uuid1, randomness.uuid1)),

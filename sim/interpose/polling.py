@@ -11,19 +11,18 @@ import select
 import selectors
 from collections.abc import Callable, Iterable
 from errno import EBADF, EEXIST, ENOENT, EPERM
-from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from ..kernel.waiting import wait_until_ready
+from ..threaded.context import here
 from . import threads
 
 if TYPE_CHECKING:
     from ..kernel.socket import SimSocket
     from ..machine import Machine
 
-__all__ = ["DEFAULT_SELECTOR", "FUNCTIONS", "SELECTORS"]
+__all__ = ["ALWAYS", "DEFAULT_SELECTOR", "FUNCTIONS", "SELECTORS", "Epoll", "descriptor_of"]
 
-_ALWAYS = select.POLLERR | select.POLLHUP | select.POLLNVAL
+ALWAYS = select.POLLERR | select.POLLHUP | select.POLLNVAL
 _FILE = select.POLLIN | select.POLLOUT
 _READ = select.POLLIN | select.POLLHUP | select.POLLERR
 _WRITE = select.POLLOUT | select.POLLERR
@@ -31,7 +30,7 @@ _WRITE = select.POLLOUT | select.POLLERR
 _Found = TypeVar("_Found")
 
 
-def _number(file: Any) -> int:
+def descriptor_of(file: Any) -> int:
     """Return the descriptor of an integer or of an object with `fileno`."""
     number = file if isinstance(file, int) else getattr(file, "fileno", lambda: None)()
     if not isinstance(number, int):
@@ -57,12 +56,14 @@ def _wait_for(machine: Machine, numbers: Iterable[int], look: Callable[[], _Foun
     kernel = machine.kernel()
     kernel.catch_up(at_once=True)
     found = look()
+    if here.thread is not None and (here.thread.unwinds or (seconds == 0 and not found)):
+        here.thread.spin()
     if found or seconds == 0:
         return found
     thread = threads.current()
     if thread is not None:
         sockets: list[SimSocket] = [kernel.sockets[number] for number in numbers if number in kernel.sockets]
-        thread.wait(partial(wait_until_ready, lambda: bool(look()), [sock.waiting for sock in sockets], seconds))
+        thread.wait_until(lambda: bool(look()), [sock.waiting for sock in sockets], seconds)
     elif seconds is None:
         raise RuntimeError("polling without a time-out would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
     else:
@@ -79,7 +80,7 @@ class _Poll:
 
     def register(self, fd: Any, eventmask: int = select.POLLIN | select.POLLPRI | select.POLLOUT, /) -> None:
         """Start polling `fd`."""
-        self._wanted[_number(fd)] = eventmask
+        self._wanted[descriptor_of(fd)] = eventmask
 
     def modify(self, fd: Any, eventmask: int, /) -> None:
         """Change the events that `fd` is polled for.
@@ -87,7 +88,7 @@ class _Poll:
         Raises:
             FileNotFoundError: The descriptor is not registered.
         """
-        number = _number(fd)
+        number = descriptor_of(fd)
         if number not in self._wanted:
             raise OSError(ENOENT, os.strerror(ENOENT))
         self._wanted[number] = eventmask
@@ -98,18 +99,18 @@ class _Poll:
         Raises:
             KeyError: The descriptor is not registered.
         """
-        del self._wanted[_number(fd)]
+        del self._wanted[descriptor_of(fd)]
 
     def poll(self, timeout: float | None = None, /) -> list[tuple[int, int]]:
         """Return the ready (descriptor, events) pairs.  `timeout` is in milliseconds, and None or a negative value means no limit."""
         return _wait_for(self._machine, self._wanted, self._ready, None if timeout is None or timeout < 0 else timeout / 1000)
 
     def _ready(self) -> list[tuple[int, int]]:
-        found = [(number, _events(self._machine, number) & (wanted | _ALWAYS)) for number, wanted in self._wanted.items()]
+        found = [(number, _events(self._machine, number) & (wanted | ALWAYS)) for number, wanted in self._wanted.items()]
         return [(number, events) for number, events in found if events]
 
 
-class _Epoll(_Poll):
+class Epoll(_Poll):
     """A simulated `select.epoll` object.  It is always level-triggered, and supports EPOLLONESHOT."""
 
     def __init__(self, machine: Machine, sizehint: int = -1, flags: int = 0) -> None:
@@ -122,7 +123,7 @@ class _Epoll(_Poll):
         Raises:
             OSError: The descriptor is already registered or is not a socket.
         """
-        number = _number(fd)
+        number = descriptor_of(fd)
         if number not in self._machine.kernel().sockets:
             wrong = EPERM if _is_file(self._machine, number) else EBADF
             raise OSError(wrong, os.strerror(wrong))
@@ -136,7 +137,7 @@ class _Epoll(_Poll):
         Raises:
             FileNotFoundError: The descriptor is not registered.
         """
-        if self._wanted.pop(_number(fd), None) is None:
+        if self._wanted.pop(descriptor_of(fd), None) is None:
             raise OSError(ENOENT, os.strerror(ENOENT))
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
@@ -175,8 +176,8 @@ def _select(
     """Simulate `select.select`."""
     if timeout is not None and timeout < 0:
         raise ValueError("timeout must be non-negative")
-    readers, writers = [(item, _number(item)) for item in rlist], [(item, _number(item)) for item in wlist]
-    numbers = [number for _, number in (*readers, *writers, *((item, _number(item)) for item in xlist))]
+    readers, writers = [(item, descriptor_of(item)) for item in rlist], [(item, descriptor_of(item)) for item in wlist]
+    numbers = [number for _, number in (*readers, *writers, *((item, descriptor_of(item)) for item in xlist))]
     if any(_events(machine, number) & select.POLLNVAL for number in numbers):
         raise OSError(EBADF, os.strerror(EBADF))
 
@@ -193,7 +194,7 @@ def _refuse_kqueue(_machine: Machine) -> None:
     raise RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select")
 
 
-_SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": _Epoll, "kqueue": _refuse_kqueue}
+_SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": Epoll, "kqueue": _refuse_kqueue}
 FUNCTIONS = {name: function for name, function in _SIMULATED.items() if hasattr(select, name)}
 """The replacements for the functions of `select` that this platform has, by name."""
 

@@ -14,7 +14,7 @@ import os
 import sys
 import threading
 import traceback
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from types import FrameType
 from typing import TYPE_CHECKING, Any
@@ -23,13 +23,16 @@ import outcome
 import trio
 
 from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
+from ..threaded.context import here
 from . import current as running
 from .tracing import Probe
 
 if TYPE_CHECKING:
+    from ..kernel.waiting import SocketWaiters
     from ..machine import Machine
+    from ..threaded.thread import SimThread
 
-__all__ = ["HostThread", "block", "current", "frames_awaited_by", "start"]
+__all__ = ["HostThread", "block", "current", "frames_awaited_by", "in_main_thread", "start"]
 
 Wait = Callable[[], Awaitable[object]]
 
@@ -141,10 +144,25 @@ class HostThread:
             self._ending += 1
             raise _EndedError
 
+    def wait_until(self, ready: Callable[[], bool], several: Iterable[SocketWaiters], seconds: float | None) -> None:
+        """Block until `ready()` is true, for at most `seconds`.  It is checked again after each event on one of `several`."""
+        from ..kernel.waiting import wait_until_ready  # noqa: PLC0415  # it imports this module
 
-def current() -> HostThread | None:
-    """Return the calling host thread, or None if the caller is not one."""
-    return getattr(_here, "thread", None)
+        self.wait(partial(wait_until_ready, ready, several, seconds))
+
+    def sleep(self, seconds: float) -> None:
+        """Block for `seconds` by the host's clock."""
+        self.wait(partial(trio.sleep, seconds))
+
+
+def current() -> HostThread | SimThread | None:
+    """Return the calling thread of a trio host or a threaded host, or None for trio's event loop and the world."""
+    return here.thread or getattr(_here, "thread", None)
+
+
+def in_main_thread() -> bool:
+    """Return True in trio's event loop, and in the main thread of a threaded host."""
+    return current() is None or (here.thread is not None and here.thread is here.thread.engine.main)
 
 
 def block(machine: Machine, seconds: float) -> None:
@@ -154,7 +172,7 @@ def block(machine: Machine, seconds: float) -> None:
     if thread is None:
         machine.clock.block(seconds)
     else:
-        thread.wait(partial(trio.sleep, seconds))
+        thread.sleep(seconds)
 
 
 def start(

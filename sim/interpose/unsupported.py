@@ -29,12 +29,9 @@ def _make_refusal(what: str) -> Callable[..., NoReturn]:
     return refuse
 
 
-_THREADS = "threads of its own, because their timing is not deterministic; use trio.to_thread.run_sync"
+_THREADS = "threads of its own under trio; use trio.to_thread.run_sync, or make the program a plain `def main(host)`"
 _PROCESSES = "other processes"
-_PAIRS = (
-    "pairs of sockets: between two tasks use trio.testing.memory_stream_pair; asyncio, which begins with such a pair, does not work here, "
-    "since programs of hosts run on trio"
-)
+_PAIRS = "pairs of sockets under trio; use trio.testing.memory_stream_pair, or call asyncio.run from a plain `def main(host)`"
 
 
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:

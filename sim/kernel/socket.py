@@ -26,7 +26,6 @@ from errno import (
     EOPNOTSUPP,
     EPIPE,
 )
-from functools import partial
 from select import POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
 from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias
 
@@ -34,12 +33,13 @@ from trio.lowlevel import cancel_shielded_checkpoint, checkpoint
 
 from ..interpose import current as running
 from ..interpose import threads
+from ..threaded.buffered import SharedPair, SharedReader, SharedWriter
 from .address import ANYWHERE, Endpoint, format_endpoint, parse
 from .options import POLLRDHUP, SocketOptions
 from .ports import conflict, covers
 from .stack import DATAGRAM_BUFFER
 from .tcp import TcpConnection, TcpListener, would_block
-from .waiting import SocketWaiters, wait_until_ready
+from .waiting import SocketWaiters
 
 if TYPE_CHECKING:
     from ..machine import Machine, SimHost
@@ -306,8 +306,8 @@ class SimSocket:
                 raise ValueError("unbuffered streams must be binary")
             return raw
         size = buffering if buffering is not None and buffering > 0 else io.DEFAULT_BUFFER_SIZE
-        buffered: Any = io.BufferedWriter if raw.writable() else io.BufferedReader
-        buffered = io.BufferedRWPair(raw, raw, size) if raw.readable() and raw.writable() else buffered(raw, size)
+        buffered: Any = SharedWriter if raw.writable() else SharedReader
+        buffered = SharedPair(raw, raw, size) if raw.readable() and raw.writable() else buffered(raw, size)
         return buffered if "b" in mode else io.TextIOWrapper(buffered, **{**options, "encoding": options.get("encoding") or "utf-8"})
 
     def _decref_socketios(self) -> None:
@@ -627,7 +627,7 @@ class SimSocket:
         thread = threads.current()
         if thread is None:
             raise RuntimeError("this socket call would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
-        thread.wait(partial(wait_until_ready, ready, (self.waiting,), self._timeout))
+        thread.wait_until(ready, (self.waiting,), self._timeout)
         if not ready():
             raise TimeoutError("timed out")
 

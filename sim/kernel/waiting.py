@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import trio
 from outcome import Error
@@ -59,7 +59,7 @@ class SocketWaiters:
         self._machine = machine
         self._tasks: dict[str, Task] = {}
         self._parked = {direction: Parking(partial(self._leave, direction)) for direction in ("read", "write")}
-        self.watches: list[_Watch] = []
+        self.watches: list[Any] = []
 
     def _leave(self, direction: str, _: object) -> Abort:
         """Remove a cancelled waiter."""

@@ -16,9 +16,9 @@ from weakref import proxy
 
 from ...properties.history import Value
 from ..kernel.stack import LOOPBACK
-from ..machine import SEGMENT, Delivery, UnknownHost
+from ..machine import Delivery, UnknownHost
 from ..noise import keyed_integer
-from ..payload import encode
+from ..payload import SEGMENT, encode
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 from ..frames import is_program
 from ..interpose import current as running
 from ..interpose.patching import Interposition
+from ..threaded.patches import ThreadPatches
 from . import debugging
 from .capture import HostLogs, HostOutput, HostWarnings
 from .trio_driver import TaskTrap, driving
@@ -36,7 +37,7 @@ __all__ = ["Drive"]
 _STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__stderr__": "stderr"}
 """The captured streams of `sys`, with the log level of their lines."""
 
-_NO_ASYNCIO = "asyncio does not work on a simulated host, whose programs run on trio; use trio's functions instead"
+_NO_ASYNCIO = 'this code runs on trio or in a plain thread; set `loop = "asyncio"` in the scenario, or call asyncio.run from a plain `def`'
 
 
 class Drive:
@@ -55,6 +56,8 @@ class Drive:
         self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
         self._warnings = HostWarnings(world)
         self._interposition = Interposition(world)
+        self._threaded = False
+        self._thread_patches: ThreadPatches | None = None
 
     def __enter__(self) -> None:
         self._depth += 1
@@ -75,6 +78,8 @@ class Drive:
             debugging.guard_streams()
         self._warnings.__enter__()
         self._interposition.__enter__()
+        if self._threaded:
+            self.use_threads()
         if self.collecting:
             self._world.estate.begin()
 
@@ -85,6 +90,9 @@ class Drive:
         alarm = watchdog.unwatch(self._world)
         if alarm is not None:
             self._report_alarm(alarm)
+        if self._thread_patches is not None:
+            self._thread_patches.restore()
+            self._thread_patches = None
         self._interposition.__exit__()
         self._warnings.__exit__()
         attributes = vars(sys)
@@ -104,6 +112,12 @@ class Drive:
             raise aborted from None
         # The watchdog's exception may arrive just after its slice has ended.  Suppress it here.
         return self._alarmed and isinstance(error, NeverYieldsError)
+
+    def use_threads(self) -> None:
+        """Install the patches for simulated threads, now and whenever this world is driven again."""
+        self._threaded = True
+        if self._thread_patches is None:
+            self._thread_patches = ThreadPatches()
 
     def abort(self, error: BaseException) -> None:
         """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""

@@ -11,8 +11,10 @@ from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..frames import is_program
+from ..frames import await_chain, is_program
 from ..interpose import threads
+from ..threaded.context import here
+from ..threaded.engine import ThreadEngine
 from .debugging import call_as_debugger
 from .trio_driver import Engine
 
@@ -56,6 +58,8 @@ class TaskStack(NamedTuple):
 
 def task_stacks(machine: Machine) -> list[TaskStack]:
     """Return the stack of each task of a host, the oldest task first.  Tasks that run none of the program's code are left out."""
+    if isinstance(machine.engine, ThreadEngine):
+        return _thread_stacks(machine.engine)
     stacks = []
     for task in machine.engine.tasks() if machine.engine is not None else ():
         entries = tuple(StackEntry.of(frame) for frame in _task_frames(task) if is_program(frame.f_code.co_filename))
@@ -64,6 +68,19 @@ def task_stacks(machine: Machine) -> list[TaskStack]:
             named_by_us = task.name.startswith(("killpoint.sim.", "<"))
             stacks.append(TaskStack(entries[0].frame.f_code.co_qualname if named_by_us else task.name, entries))
     return stacks
+
+
+def _thread_stacks(engine: ThreadEngine) -> list[TaskStack]:
+    """Return the stacks of a threaded host: its threads, and then its suspended asyncio tasks."""
+    found = [(thread.name, _running_frames() if thread is here.thread else thread.frames()) for thread in engine.threads]
+    for task in list(engine.asyncio_tasks.values()):
+        if not task.done() and not getattr(task.get_coro(), "cr_running", False):
+            frames = [getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(task.get_coro())]
+            found.append((task.get_name(), [frame for frame in frames if frame is not None]))
+    stacks = [
+        TaskStack(name, tuple(StackEntry.of(each) for each in frames if is_program(each.f_code.co_filename))) for name, frames in found
+    ]
+    return [stack for stack in stacks if stack.entries]
 
 
 def running_stack() -> TaskStack | None:

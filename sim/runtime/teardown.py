@@ -22,6 +22,7 @@ from . import finalizers
 from .watchdog import NeverYieldsError, watchdog
 
 if TYPE_CHECKING:
+    from ..threaded.engine import ThreadEngine
     from ..world import World
     from .trio_driver import Engine
 
@@ -31,7 +32,7 @@ open_worlds: WeakSet[World] = WeakSet()
 """The worlds that have not been torn down."""
 
 
-def tear_down_programs(world: World, dead: list[tuple[Machine, Engine]]) -> None:
+def tear_down_programs(world: World, dead: list[tuple[Machine, Engine | ThreadEngine]]) -> None:
     """Tear down the programs in `dead`.  The list is emptied, because the last references must be dropped while everything is fenced."""
     if dead:
         with world.drive:
@@ -85,7 +86,7 @@ async def _nothing(_host: object) -> None:
     """Do nothing.  This is the placeholder machine's program."""
 
 
-def _bury(world: World, machine: Machine, engine: Engine) -> None:
+def _bury(world: World, machine: Machine, engine: Engine | ThreadEngine) -> None:
     # Run the cleanup code as the dead host, so that its output is discarded.
     world.running = machine
     world.slices += 1

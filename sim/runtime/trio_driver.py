@@ -55,7 +55,7 @@ from .trio_parts import (
 )
 from .watchdog import call_and_interrupt
 
-__all__ = ["Engine", "HostClock", "TaskTrap", "driving"]
+__all__ = ["Engine", "HostClock", "TaskTrap", "close_coroutine", "driving"]
 
 Batch = list[Task]
 _Hook = Callable[[AsyncGenerator[object, object]], None]
@@ -399,7 +399,7 @@ class Engine:
                         abandon(part)
                     continue
                 GLOBAL_RUN_CONTEXT.task = task
-                _end(task.coro)
+                close_coroutine(task.coro)
         for task in closed:
             _disown(task)
             GLOBAL_PARKING_LOT_BREAKER.pop(task, None)  # trio keeps a task here while it holds a lock
@@ -432,7 +432,7 @@ def _unlink(task: Task) -> None:
     task._parent_nursery = task._abort_func = None
 
 
-def _end(coroutine: object) -> None:
+def close_coroutine(coroutine: object) -> None:
     """Close a suspended coroutine chain from the innermost frame outwards, so that no frame sees another's exception.
 
     Exceptions from cleanup code are ignored.  Code that awaits or swallows GeneratorExit is closed again, and interrupted from the fourth

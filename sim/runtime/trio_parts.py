@@ -273,7 +273,7 @@ def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], funct
     """Run `function` in the event loop on behalf of a host thread, as `trio.from_thread` does."""
     message = kind(function, args)
     thread = threads.current()
-    if thread is not None:
+    if isinstance(thread, threads.HostThread):
         object.__setattr__(message, "queue", _Answer(thread))
     return _threads._send_message_to_trio(token, message)
 

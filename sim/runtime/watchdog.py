@@ -17,6 +17,7 @@ import operator
 import os
 import sys
 import threading
+from _thread import get_ident
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -54,7 +55,7 @@ def call_and_interrupt(call: Callable[[], None]) -> None:
 
     No Python bytecode runs between setting the asynchronous exception and the call.
     """
-    thread = threading.get_ident()
+    thread = get_ident()
     steps = partial(_raise_in, thread, NeverYieldsError), call
     error: BaseException | None = None
     with contextlib.suppress(NeverYieldsError):
@@ -82,7 +83,7 @@ def _drain_async_exception() -> None:
     coverage or a debugger.
     """
     with contextlib.suppress(NeverYieldsError):
-        _raise_in(threading.get_ident(), NeverYieldsError)
+        _raise_in(get_ident(), NeverYieldsError)
         while True:
             pass
 
@@ -94,7 +95,7 @@ class _Watch:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.thread = threading.get_ident()
+        self.thread = get_ident()
         self.slices = -1
         self.stuck = 0.0
         self.alarm: Alarm | None = None
@@ -143,7 +144,7 @@ class Watchdog:
     @contextlib.contextmanager
     def following(self, thread: int) -> Iterator[None]:
         """Direct the current thread's interrupts to `thread` inside the block."""
-        here = threading.get_ident()
+        here = get_ident()
         followed = [watch for watch in self._watches.values() if watch.thread == here]
         for watch in followed:
             watch.thread = thread

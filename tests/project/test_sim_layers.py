@@ -18,6 +18,7 @@ TYPE_ONLY_UPWARD = {
         "interpose.memory_maps", "interpose.metadata", "interpose.mutexes", "interpose.patching", "interpose.polling", "interpose.posix",
         "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address", "kernel.socket",
         "kernel.stack", "kernel.waiting", "runtime.stacks", "runtime.trio_sockets", "runtime.watchdog", "sqlite.vfs",
+        "threaded.engine",
     ],
     "world": [
         "budget", "cpu", "fault", "faults.clock", "faults.crash", "faults.disk", "faults.keys", "faults.membership", "faults.packet",

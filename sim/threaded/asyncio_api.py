@@ -1,0 +1,35 @@
+"""Make asyncio's tasks and futures repeatable.
+
+asyncio keeps them in sets, and `asyncio.run` cancels tasks in set order.  The C classes hash by address, so loops create subclasses that
+hash by age.  Tasks are also numbered per incarnation.  The order of ready callbacks is never shuffled, because asyncio promises it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from .context import here
+from .threading_api import hash_by_age
+
+__all__ = ["Future", "Task"]
+
+
+class Task(asyncio.Task[Any]):
+    """An asyncio task that its incarnation names, hashes and keeps track of."""
+
+    __hash__ = hash_by_age
+
+    def __init__(self, coro: Any, *, name: str | None = None, **options: Any) -> None:
+        thread = here.thread
+        if thread is not None:
+            number = thread.engine.count("task")
+            thread.engine.asyncio_tasks[number] = self
+            name = f"Task-{number}" if name is None else name
+        super().__init__(coro, name=name, **options)
+
+
+class Future(asyncio.Future[Any]):
+    """An asyncio future that is hashed by age."""
+
+    __hash__ = hash_by_age

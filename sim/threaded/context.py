@@ -1,0 +1,43 @@
+"""Find the simulated thread that is running."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from functools import wraps
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .thread import SimThread
+
+__all__ = ["dispatch", "here", "stop_if_halted"]
+
+
+class _Here(threading.local):
+    thread: SimThread | None = None
+
+
+here = _Here()
+"""`here.thread` is the calling simulated thread.  It is None in the world, in trio hosts and in real threads."""
+
+
+def dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a function that calls `simulated(thread, ...)` in a simulated thread, and `real(...)` elsewhere."""
+
+    @wraps(real, updated=())
+    def either(*args: Any, **kwargs: Any) -> Any:
+        thread = here.thread
+        return real(*args, **kwargs) if thread is None else simulated(thread, *args, **kwargs)
+
+    return either
+
+
+def stop_if_halted(*, pausable: bool = True) -> None:
+    """Stop the calling thread on the spot if its host was just killed or paused.  After a kill, this does not return.
+
+    `pausable` is false inside the network stack, whose state must not be left half updated.  The pause then starts at the next wait.
+    """
+    thread = here.thread
+    if thread is not None and thread.engine.halted and (pausable or thread.engine.poisoned):
+        thread.engine.runnable.appendleft(thread)
+        thread.leave()

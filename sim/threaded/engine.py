@@ -1,0 +1,239 @@
+"""Schedule the simulated threads of one incarnation.  `ThreadEngine` has the interface of the trio engine."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from _thread import get_ident
+from collections import deque
+from collections.abc import Awaitable, Callable
+from concurrent.futures.thread import _threads_queues
+from functools import partial
+from heapq import heappop
+from math import inf
+from typing import TYPE_CHECKING, Any
+from weakref import WeakValueDictionary
+
+from ..frames import is_program
+from ..runtime.trio_driver import LivelockError, close_coroutine
+from .carriers import GreenletCarrier, choose_carrier
+from .thread import SimThread
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from .locks import Hold
+
+__all__ = ["ThreadEngine"]
+
+_MAX_ROUNDS = 100_000
+_OTHER_THREAD = "a world with threads or asyncio must be stepped from one OS thread; set KILLPOINT_THREADS=real to lift this limit"
+
+_abandoned: list[object] = []
+"""The stacks of threads that could not be unwound.  Freeing a greenlet would resume it."""
+
+
+class ThreadEngine:
+    """The threads of one host's process.
+
+    Args:
+        machine: The host.
+        program: The function of the main thread.  If it returns an awaitable, that runs on `loop`.
+        loop: `trio` or `asyncio`.
+
+    Attributes:
+        halted: Whether the host was stopped during its slice.
+        poisoned: Whether that stop is permanent.
+        finished: Whether the process has ended.  `error()` returns the exception that ended it.
+        may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
+        trio_main: The main task of such a program.  The machine continues it on the trio engine.
+        held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
+        waiters: The threads and tasks that wait for a queue or a message, by the object that they wait for.
+    """
+
+    def __init__(self, machine: Machine, program: Callable[[], object], loop: str) -> None:
+        self.machine, self.world, self.clock = machine, machine.world, machine.clock
+        self.halted = self.poisoned = self.finished = False
+        self.may_be_trio = loop == "trio"
+        self.trio_main: Callable[[], Any] | None = None
+        self.runnable: deque[SimThread] = deque()
+        self.timers: list[tuple[float, int, SimThread, int]] = []
+        self.timer_count = 0
+        self.threads: dict[SimThread, None] = {}
+        self.held: dict[object, Hold] = {}
+        self.waiters: dict[object, list[Any]] = {}
+        self.asyncio_tasks: WeakValueDictionary[int, asyncio.Task[Any]] = WeakValueDictionary()
+        self.current: SimThread | None = None
+        self._counts: dict[str, int] = {}
+        self._error: BaseException | None = None
+        self._carrier = choose_carrier()
+        self._os_thread = 0
+        self.main = self.spawn(partial(self._run_main, program, loop))
+
+    def now(self) -> float:
+        """Return the time on the host's clock, in seconds."""
+        return self.world.now + self.clock.ahead
+
+    def count(self, name: str) -> int:
+        """Return the next number of a sequence that starts at 1 in each incarnation."""
+        number = self._counts[name] = self._counts.get(name, 0) + 1
+        return number
+
+    def spawn(self, call: Callable[[], object]) -> SimThread:
+        """Create a runnable thread."""
+        thread = SimThread(self, call)
+        self.threads[thread] = None
+        self.runnable.append(thread)
+        return thread
+
+    def exit(self, error: BaseException | None) -> None:
+        """End the process because of an uncaught exception, unless `error` is None."""
+        if error is not None and not self.finished and not self.poisoned:
+            self._error = error
+            self.finished = self.halted = True
+
+    def interrupt_main(self, handler: Callable[[], None]) -> None:
+        """Run a signal handler in the main thread, interrupting its wait."""
+        self.main.interrupts.append(handler)
+        self.main.wake()
+
+    def _run_main(self, program: Callable[[], Any], loop: str) -> None:
+        try:
+            result = program()
+        except RuntimeError as error:
+            if not self.may_be_trio or str(error) != "must be called from async context":
+                raise
+            self.trio_main = program  # a wrapper that calls trio before it returns its coroutine
+            return
+        if not inspect.isawaitable(result):
+            return
+        if loop == "asyncio":
+            asyncio.run(result if inspect.iscoroutine(result) else _await(result))
+        elif len(self.threads) == 1:
+            self.trio_main = lambda: result
+        else:
+            close_coroutine(result)
+            raise TypeError('the program started threads and then returned a trio coroutine; set loop = "asyncio", or use trio.to_thread')
+
+    # -- the interface of an engine ---------------------------------------------------------------
+
+    def slice(self) -> float | None:
+        """Run threads until all are parked.  Return the next deadline by the host's clock, or None if the host was stopped.
+
+        Raises:
+            LivelockError: The threads keep waking each other at one instant.
+        """
+        if self._os_thread != get_ident():
+            if self._os_thread and self._carrier is GreenletCarrier:
+                self.world.drive.abort(RuntimeError(_OTHER_THREAD))
+                return None
+            self._os_thread = get_ident()
+            self.world.drive.use_threads()
+        self.halted = False
+        runnable, timers, now = self.runnable, self.timers, self.world.now + self.clock.ahead
+        for _ in range(_MAX_ROUNDS):
+            while timers and (timers[0][0] <= now or timers[0][2].ticket != timers[0][3]):
+                _, _, thread, ticket = heappop(timers)
+                if thread.ticket == ticket:
+                    thread.wake()
+            if not runnable:
+                self.may_be_trio = False
+                if self.main.done and not any(map(_keeps_process_alive, self.threads)):
+                    self.finished = True
+                    return None
+                return timers[0][0] if timers else inf
+            if len(runnable) > 1:
+                batch: list[Any] = list(reversed(runnable))
+                self.world.trap.order(batch)
+                runnable.clear()
+                runnable.extend(reversed(batch))
+            for _ in range(len(runnable)):
+                self._enter(runnable.popleft())
+                if self.halted:
+                    return None
+        raise LivelockError(f"the host's threads ran {_MAX_ROUNDS:,} times without virtual time advancing: they must sleep or wait")
+
+    def _enter(self, thread: SimThread) -> None:
+        carrier = thread.carrier
+        if carrier is None:
+            carrier = thread.carrier = self._carrier(thread.run)
+        self.current = thread
+        carrier.enter()
+        self.current = None
+        if thread.done:
+            self._forget(thread)
+
+    def _forget(self, thread: SimThread) -> None:
+        del self.threads[thread]
+        thread.carrier = thread.call = None
+        if thread.public is not None:
+            _threads_queues.pop(thread.public, None)  # type: ignore[attr-defined]  # or the interpreter would join it at exit
+            vars(thread.public)["_is_stopped"] = True
+        for joiner in thread.joiners:
+            joiner.wake()
+
+    def next_deadline(self) -> float:
+        """Return when the next slice is due by the host's clock, or `-inf` if a thread is runnable now."""
+        timers = self.timers
+        while timers and timers[0][2].ticket != timers[0][3]:
+            heappop(timers)
+        return -inf if self.runnable else timers[0][0] if timers else inf
+
+    def reschedule(self, task: Any, value: object) -> None:
+        """Wake a waiter.  In this engine a `task` is a function that takes the value."""
+        task(value)
+
+    def alone(self, _trap: object) -> bool:
+        """Return True if no other thread is runnable."""
+        return not self.runnable
+
+    def suspend(self, _trap: object) -> None:
+        """End the current slice early.  The runnable threads wait for the next one."""
+        self.halted = True
+
+    def poison(self, _trap: object) -> None:
+        """End the current slice, and never run the threads again."""
+        self.halted = self.poisoned = True
+
+    def error(self) -> BaseException | None:
+        """Return the uncaught exception that ended the process, or None."""
+        return self._error
+
+    def where(self) -> str:
+        """Return `file:line in function` for a busy thread, to report a livelock or flood."""
+        for thread in (*self.runnable, *self.threads):
+            for frame in reversed(thread.frames()):
+                if is_program(frame.f_code.co_filename):
+                    return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+        return "nowhere"
+
+    def bury(self) -> None:
+        """Unwind every thread and close every task.  This runs their cleanup code, so the caller must first fence the host."""
+        self.poisoned = True
+        reachable = self._carrier is not GreenletCarrier or self._os_thread == get_ident()
+        while self.threads:
+            thread = next(reversed(self.threads))
+            thread.unwinds = 1
+            if thread.carrier is not None and reachable and not thread.done:
+                self._enter(thread)
+            if thread in self.threads:
+                if thread.carrier is not None:
+                    _abandoned.append(thread.carrier)
+                self._forget(thread)
+        for task in list(self.asyncio_tasks.values()):
+            # A task's finalizer is written in C, so the finalizer tracker does not know it.  It would log during a later run.
+            task._log_destroy_pending = task._log_traceback = False  # type: ignore[attr-defined]
+            if (coroutine := task.get_coro()) is not None:
+                close_coroutine(coroutine)
+        for table in (self.runnable, self.timers, self.held, self.waiters):
+            table.clear()
+        self._error = self.trio_main = self.current = None
+
+
+async def _await(awaitable: Awaitable[object]) -> None:
+    await awaitable
+
+
+def _keeps_process_alive(thread: SimThread) -> bool:
+    """Return False for a daemon, and for an idle worker of an executor, which Python stops at exit."""
+    queue = _threads_queues.get(thread.public) if thread.public is not None else None
+    return not thread.daemon and (queue is None or thread.waiting_for is not queue)

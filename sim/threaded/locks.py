@@ -1,0 +1,170 @@
+"""Locks and `SimpleQueue` for simulated threads.
+
+The objects stay the real ones, because modules create them at import and import their classes by name.  Their methods are replaced in the
+C types instead.  The holder of a lock is recorded in the incarnation's table, so the real lock is never taken.  Waiters are served in
+order.
+"""
+
+from __future__ import annotations
+
+import _thread
+import queue
+import threading
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from .context import dispatch
+from .thread import SimThread
+
+__all__ = ["CONDITION_PROPERTIES", "C_METHODS", "LOCK_METHODS", "RLOCK_METHODS", "Hold"]
+
+
+class Hold:
+    """A held lock: the thread that took it, how often, and the threads that wait for it."""
+
+    __slots__ = ("count", "owner", "waiters")
+
+    def __init__(self, owner: SimThread) -> None:
+        self.owner = owner
+        self.count = 1
+        self.waiters: deque[SimThread] | None = None
+
+
+def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
+    if timeout != -1:
+        if not blocking:
+            raise ValueError("can't specify a timeout for a non-blocking call")
+        if timeout < 0:
+            raise ValueError("timeout value must be a non-negative number")
+    held = thread.engine.held
+    hold = held.get(lock)
+    if hold is None:
+        held[lock] = Hold(thread)
+        return True
+    if not blocking or timeout == 0:
+        thread.spin()
+        return False
+    waiters = hold.waiters = hold.waiters or deque()
+    waiters.append(thread)
+    try:
+        return thread.wait_for(lambda: thread not in waiters, None if timeout == -1 else timeout, lock)
+    finally:
+        if thread in waiters:
+            waiters.remove(thread)
+
+
+def _release(thread: SimThread, lock: object, *_: object) -> None:
+    held = thread.engine.held
+    hold = held.get(lock)
+    if hold is None:
+        raise RuntimeError("release unlocked lock")
+    if hold.waiters:
+        hold.owner, hold.count = hold.waiters.popleft(), 1
+        hold.owner.wake()
+    else:
+        del held[lock]
+
+
+def _is_locked(thread: SimThread, lock: object) -> bool:
+    return lock in thread.engine.held
+
+
+def _depth(thread: SimThread, lock: object) -> int:
+    """Return how often the thread has acquired a reentrant lock."""
+    hold = thread.engine.held.get(lock)
+    return hold.count if hold is not None and hold.owner is thread else 0
+
+
+def _acquire_reentrant(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
+    if _depth(thread, lock):
+        thread.engine.held[lock].count += 1
+        return True
+    return _acquire(thread, lock, blocking, timeout)
+
+
+def _release_reentrant(thread: SimThread, lock: object, *_: object) -> None:
+    depth = _depth(thread, lock)
+    if not depth:
+        raise RuntimeError("cannot release un-acquired lock")
+    if depth > 1:
+        thread.engine.held[lock].count -= 1
+    else:
+        _release(thread, lock)
+
+
+def _release_fully(thread: SimThread, lock: object) -> int:
+    depth = _depth(thread, lock)
+    _release(thread, lock)
+    return depth
+
+
+def _restore(thread: SimThread, lock: object, depth: int) -> None:
+    _acquire(thread, lock)
+    thread.engine.held[lock].count = depth
+
+
+_real_put = queue.SimpleQueue.put
+
+
+def _put(thread: SimThread, fifo: queue.SimpleQueue[Any], item: object, block: bool = True, timeout: float | None = None) -> None:  # noqa: ARG001
+    _real_put(fifo, item)
+    for waiter in thread.engine.waiters.get(fifo, ()):
+        waiter.wake()
+
+
+def _get(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, timeout: float | None = None) -> object:
+    if block and timeout is not None and timeout < 0:
+        raise ValueError("'timeout' must be a non-negative number")
+    if block and timeout != 0 and fifo.empty():
+        waiters = thread.engine.waiters.setdefault(fifo, [])
+        waiters.append(thread)
+        try:
+            thread.wait_for(fifo.qsize, timeout, fifo)
+        finally:
+            waiters.remove(thread)
+            if not waiters:
+                thread.engine.waiters.pop(fifo, None)
+    return fifo.get_nowait()
+
+
+LOCK_METHODS: dict[str, Callable[..., Any]] = {
+    "acquire": _acquire,
+    "__enter__": _acquire,
+    "release": _release,
+    "__exit__": _release,
+    "locked": _is_locked,
+}
+RLOCK_METHODS: dict[str, Callable[..., Any]] = {
+    "acquire": _acquire_reentrant,
+    "__enter__": _acquire_reentrant,
+    "release": _release_reentrant,
+    "__exit__": _release_reentrant,
+    "locked": _is_locked,
+    "_is_owned": lambda thread, lock: _depth(thread, lock) > 0,
+    "_recursion_count": _depth,
+    "_release_save": _release_fully,
+    "_acquire_restore": _restore,
+}
+_QUEUE_METHODS: dict[str, Callable[..., Any]] = {"put": _put, "put_nowait": _put, "get": _get}
+
+C_METHODS: dict[type, dict[str, Any]] = {
+    kind: {name: dispatch(vars(kind)[name], method) for name, method in methods.items() if name in vars(kind)}
+    for kind, methods in ((_thread.LockType, LOCK_METHODS), (_thread.RLock, RLOCK_METHODS), (queue.SimpleQueue, _QUEUE_METHODS))
+}
+"""The replacements for the methods of each C type."""
+
+
+def _forward_to_lock(name: str) -> property:
+    default: Any = vars(threading.Condition).get(name)
+
+    def get(condition: Any) -> Any:
+        return getattr(condition._lock, name, None) or default.__get__(condition)
+
+    return property(get, lambda condition, method: vars(condition).__setitem__(name, method))
+
+
+CONDITION_PROPERTIES = {
+    name: _forward_to_lock(name) for name in ("acquire", "release", "locked", "_release_save", "_acquire_restore", "_is_owned")
+}
+"""A `Condition` stores bound methods of its lock.  Those of one created at import are the real ones, so these properties hide them."""

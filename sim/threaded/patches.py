@@ -1,0 +1,96 @@
+"""Redirect the standard library for simulated threads.
+
+These patches go on top of those of `interpose/patching.py`, and only in a world that has a threaded host.  trio worlds do not pay for them.
+Each replacement calls the function that it replaced unless the caller is a simulated thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import ctypes
+import gc
+import select
+import selectors
+import ssl
+import threading
+from collections.abc import Callable, Iterator
+from functools import cache, partial
+from typing import Any
+
+from . import asyncio_api, locks, pipes, threading_api
+from .context import dispatch
+from .epoll import ThreadEpoll
+from .thread import SimThread
+from .tls import TlsSocket
+
+__all__ = ["ThreadPatches"]
+
+_ABSENT = object()
+
+
+def _on_pipe(real: Callable[..., Any], simulated: Callable[..., Any], thread: SimThread, descriptor: Any, *args: Any, **kwargs: Any) -> Any:
+    stack = thread.engine.machine.stack
+    number = descriptor.fileno() if isinstance(descriptor, pipes.PipeEnd) else descriptor
+    end = stack.sockets.get(number) if stack is not None and isinstance(number, int) else None
+    return simulated(end, number, *args) if isinstance(end, pipes.PipeEnd) else real(descriptor, *args, **kwargs)
+
+
+def _list_replacements() -> Iterator[tuple[Any, str, object]]:
+    functions: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
+        *threading_api.METHODS,
+        *pipes.FUNCTIONS,
+        *((module, name, partial(_on_pipe, getattr(module, name), function)) for module, name, function in pipes.DESCRIPTOR_FUNCTIONS),
+        (select, "epoll", ThreadEpoll),
+        (ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs)),
+        (asyncio.BaseEventLoop, "create_future", lambda _thread, loop: asyncio_api.Future(loop=loop)),
+    )
+    for owner, name, function in functions:
+        if hasattr(owner, name):
+            yield owner, name, dispatch(getattr(owner, name), function)
+    if (selector := getattr(selectors, "EpollSelector", None)) is not None:
+        yield selector, "_selector_cls", staticmethod(dispatch(selector._selector_cls, ThreadEpoll))
+    yield asyncio.tasks, "Task", asyncio_api.Task
+    for kind in (threading.Thread, concurrent.futures.Future, asyncio.tasks._GatheringFuture):  # type: ignore[attr-defined]
+        yield kind, "__hash__", threading_api.hash_by_age
+    for name, replacement in locks.CONDITION_PROPERTIES.items():
+        yield threading.Condition, name, replacement
+
+
+@cache
+def _replacements() -> tuple[tuple[Any, str, object], ...]:
+    """Return the (owner, name, replacement) triples.  The first call must be made while the ordinary patches are in place."""
+    return tuple(_list_replacements())
+
+
+_TYPE_DICTS = {kind: next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict)) for kind in locks.C_METHODS}
+"""The writable namespaces of the C types."""
+
+
+def _set_methods(kind: type, methods: dict[str, Any]) -> dict[str, Any]:
+    """Replace methods of a C type, and return the previous ones."""
+    namespace = _TYPE_DICTS[kind]
+    before = {name: namespace[name] for name in methods}
+    namespace.update(methods)
+    ctypes.pythonapi.PyType_Modified(ctypes.py_object(kind))
+    return before
+
+
+class ThreadPatches:
+    """The installed patches.  Creating this object installs them, and `restore` removes them."""
+
+    def __init__(self) -> None:
+        self._before = [(owner, name, vars(owner).get(name, _ABSENT)) for owner, name, _ in _replacements()]
+        for owner, name, replacement in _replacements():
+            setattr(owner, name, replacement)
+        self._methods = {kind: _set_methods(kind, methods) for kind, methods in locks.C_METHODS.items()}
+
+    def restore(self) -> None:
+        """Put back everything that was replaced."""
+        for kind, methods in self._methods.items():
+            _set_methods(kind, methods)
+        for owner, name, before in self._before:
+            if before is _ABSENT:
+                delattr(owner, name)
+            else:
+                setattr(owner, name, before)

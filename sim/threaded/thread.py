@@ -1,0 +1,184 @@
+"""One simulated thread, and the ways in which it waits."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from heapq import heappush
+from math import inf
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+from .context import here
+
+if TYPE_CHECKING:
+    from ..kernel.waiting import SocketWaiters
+    from .carriers import Carrier
+    from .engine import ThreadEngine
+
+__all__ = ["EndedError", "SimThread", "Watch"]
+
+_FIRST_IDENT = 140_000_000_000
+_SHORTEST_WAIT = 1e-6
+_ROUNDING = 1e-9
+"""Added to each timeout, so that the program's own clock, which has another origin, has passed the deadline too."""
+_YIELD = 1e-5
+"""The seconds that `time.sleep(0)` takes.  Without it, a loop that waits for the clock would never end."""
+_SPINS, _SPIN_SECONDS = 1000, 0.001
+"""This many polls in a row that find nothing take this long, for the same reason."""
+_MAX_UNWINDS = 200
+"""How often a thread may wait again during teardown before it is abandoned."""
+
+
+class EndedError(BaseException):
+    """Raised in each waiting thread after the verdict, to free its frames."""
+
+
+class Watch:
+    """An entry in a socket's list of pollers.  The socket calls `task` once, and then sets it to None."""
+
+    __slots__ = ("task",)
+
+    def __init__(self, task: Callable[[object], None] | None) -> None:
+        self.task: Any = task
+
+
+class SimThread:
+    """A thread of a host's program.
+
+    Attributes:
+        public: The `threading.Thread` that the program sees.
+        waiting_for: The lock, queue or thread that it is blocked on, if any.
+        deadline: When its current wait times out, by the host's clock.
+        interrupts: Signal handlers that it must run when it next wakes.
+        unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
+    """
+
+    __slots__ = (
+        *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
+        *("public", "spins", "ticket", "unwinds", "waiting_for"),
+    )
+
+    def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
+        self.engine = engine
+        self.call: Callable[[], object] | None = call
+        self.carrier: Carrier | None = None
+        self.ident = _FIRST_IDENT + 4096 * engine.count("ident")
+        self.public: threading.Thread | None = None
+        self.daemon = self.done = self.parked = False
+        self.ticket = 0  # a timer counts only for the wait that set it
+        self.deadline = inf
+        self.waiting_for: object = None
+        self.joiners: list[SimThread] = []
+        self.interrupts: list[Callable[[], None]] = []
+        self.spins = self.unwinds = 0
+
+    @property
+    def name(self) -> str:
+        """The name that the program sees."""
+        return self.public.name if self.public is not None else "MainThread" if self is self.engine.main else "Thread"
+
+    def frames(self) -> list[FrameType]:
+        """Return the frames of the suspended thread, the outermost first."""
+        frames = []
+        frame = self.carrier.frame() if self.carrier is not None else None
+        while frame is not None:
+            frames.append(frame)
+            frame = frame.f_back
+        return frames[::-1]
+
+    # -- called by the engine ---------------------------------------------------------------------
+
+    def run(self) -> None:
+        """Run the thread's function on its own stack."""
+        here.thread = self
+        try:
+            call, self.call = self.call, None
+            assert call is not None
+            call()
+        except SystemExit as error:
+            if self is self.engine.main:
+                self.engine.exit(error if error.code not in (None, 0) else None)
+        except BaseException as error:  # noqa: BLE001  # reported as a crash of the host
+            self.engine.exit(error)
+        finally:
+            call = None
+            self.done, here.thread = True, None
+
+    def wake(self, _value: object = None) -> None:
+        """Make the thread runnable if it is parked."""
+        if self.parked:
+            self.parked = False
+            self.ticket += 1
+            self.engine.runnable.append(self)
+
+    # -- called by the thread itself --------------------------------------------------------------
+
+    def leave(self) -> None:
+        """Return control to the engine.
+
+        Raises:
+            EndedError: The run is over.
+        """
+        assert self.carrier is not None
+        if not self.unwinds or self.unwinds > _MAX_UNWINDS:
+            self.carrier.leave()
+        if self.unwinds:
+            self.unwinds += 1
+            raise EndedError
+
+    def yield_to_others(self) -> None:
+        """Let the other runnable threads run first."""
+        self.engine.runnable.append(self)
+        self.leave()
+
+    def deadline_after(self, seconds: float | None) -> float:
+        """Return the time on the host's clock at which a timeout expires.  None means never."""
+        return inf if seconds is None else self.engine.now() + max(seconds, _SHORTEST_WAIT) + _ROUNDING
+
+    def park(self, deadline: float = inf) -> None:
+        """Wait until `wake` is called or the deadline passes.  It may return early, so callers must check their condition again."""
+        if deadline < inf:
+            engine = self.engine
+            engine.timer_count += 1
+            heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
+        self.parked, self.deadline, self.spins = True, deadline, 0
+        self.leave()
+        while self.interrupts:
+            self.interrupts.pop(0)()
+
+    def wait_for(self, ready: Callable[[], object], seconds: float | None, resource: object = None) -> bool:
+        """Wait until `ready()` is true, and return False if `seconds` pass first.  The code that makes it true must call `wake`."""
+        deadline, self.waiting_for = self.deadline_after(seconds), resource
+        try:
+            while not ready():
+                if self.engine.now() >= deadline:
+                    return False
+                self.park(deadline)
+            return True
+        finally:
+            self.waiting_for = None
+
+    def wait_until(self, ready: Callable[[], bool], several: Iterable[SocketWaiters], seconds: float | None) -> None:
+        """Wait until `ready()` is true, for at most `seconds`.  It is checked again after each event on one of `several`."""
+        watch, deadline = Watch(None), self.deadline_after(seconds)
+        lists = [waiters.watches for waiters in several]
+        for watches in lists:
+            watches.append(watch)
+        try:
+            while not ready() and self.engine.now() < deadline:
+                watch.task = self.wake
+                self.park(deadline)
+        finally:
+            for watches in lists:
+                watches.remove(watch)
+
+    def sleep(self, seconds: float) -> None:
+        """Wait for `seconds` by the host's clock."""
+        self.wait_for(bool, seconds if seconds > 0 else _YIELD)
+
+    def spin(self) -> None:
+        """Count a poll that found nothing, and let time pass after many."""
+        self.spins += 1
+        if self.spins >= _SPINS or self.unwinds:
+            self.sleep(_SPIN_SECONDS)
