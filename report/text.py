@@ -12,7 +12,7 @@ from types import MappingProxyType
 from ..properties.history import History, Value
 from ..properties.verdict import Status
 from ..sim.fault import Fault
-from ..sim.faults import Partition, PowerLoss
+from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
@@ -112,7 +112,8 @@ def schedule_lines(
     results = {place: [what] for place, what in others.items()}
     for strike in strikes:
         action = schedule.actions[strike.action]
-        waited = isinstance(action, Inject) and action.boundary is not None and seconds(strike.time) != seconds(action.at)
+        waits = isinstance(action, Inject) and (action.boundary is not None or isinstance(action.fault, Cancellation))
+        waited = waits and seconds(strike.time) != seconds(action.at)
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
     rows: list[tuple[float, tuple[str, ...]]] = []
     short = cut_short(schedule, strikes, calmed)
@@ -146,6 +147,7 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
         return clean(f"{action.client} {action.operation}{arguments}", 100), ""
     length = f"for {duration(action.fault.duration)}" if action.fault.duration else ""
     length = "until all faults end" if cut_short else length
+    length = "" if isinstance(action.fault, Cancellation) else length
     what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length

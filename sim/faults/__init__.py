@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from ..fault import Fault, FaultError, FaultOutcome
 from ..mix import Cast, FaultMix
+from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
 from .crash import Kill, PowerLoss, kills, outages, power_losses
 from .disk import (
@@ -87,11 +88,14 @@ __all__ += ["DiskLoss", "DiskSwap", "Flap", "MemoryLimit", "OutOfMemory", "SlowC
 __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_shortages", "shapes", "slow_cpus", "swizzles"]
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
-__all__ += ["Heal", "NoticeTheft", "Restart", "Resume", "Split"]
+__all__ += ["Cancellation", "Heal", "NoticeTheft", "Restart", "Resume", "Split", "cancellations"]
 
 
 def every(cast: Cast) -> FaultMix:
-    """Return a mix of all built-in kinds that apply to the scenario described by `cast`."""
+    """Return a mix of all built-in kinds that apply to the scenario described by `cast`.
+
+    Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.
+    """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
     mixes += [memory_limits(), bit_rot(), misdirected_writes(), truncated_files(), removals(), rolling_restarts()]
@@ -114,6 +118,7 @@ def chosen(names: str, cast: Cast) -> FaultMix:
     mix = every(cast)
     if names == "all":
         return mix
+    mix |= cancellations()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     for name in wanted:
