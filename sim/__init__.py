@@ -13,7 +13,7 @@ listed by its dotted name belongs to that layer, not to the layer of its package
    These packages import each other, because a blocking call needs all of them.
 5. One host: `machine`.
 6. Links between hosts: `net`.
-7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `validation`.
+7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `cancelling`, `validation`.
 8. All hosts together: `world`, `event_log`, `membership`, `injection`, `runtime.activation`, `runtime.capture`, `runtime.task_order`,
    `runtime.teardown`.
 9. Executing and storing schedules: `schedule_validation`, `codec`, `session`, `rerun`.

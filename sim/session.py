@@ -23,8 +23,10 @@ from ..properties.invariants.safety import NoCrash
 from ..properties.verdict import Property
 from .budget import impaired
 from .call_targets import find_call_targets
+from .cancelling import Canceller
 from .clock import UPTIME
-from .fault import ANY
+from .fault import ANY, FaultOutcome
+from .faults.cancellation import Cancellation
 from .frames import defined_at
 from .fs.models import LEGACY, MODELS
 from .injection import has_active_faults, inject_fault, outcome_detail
@@ -135,6 +137,7 @@ class Session:
         self._actions: list[Action] = []
         self._strikes: list[Strike] = []
         self._waiting: dict[int, Inject] = {}
+        self._canceller = Canceller()
         self._operations = 0
         self._busy = 0
         self._missed: dict[int, str] = {}
@@ -314,6 +317,8 @@ class Session:
             detail = {"process": desk.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
             log.traced(index, "invoke", machine.name, None, detail)
         log.record(invoke)
+        if self._canceller.waiting:
+            spec = self._canceller.wrap(spec, self.scenario.loop)
         task, desk.task = desk.task, None
         assert machine.engine is not None
         machine.engine.reschedule(task, ResumeValue((spec, action, invoke)))
@@ -327,10 +332,16 @@ class Session:
         state = "down" if not machine.alive else "paused" if machine.paused else "busy" if desk.open is not None else "starting"
         return f"{machine.name} was {state}"
 
-    def _strike(self, number: int, action: Inject) -> None:
-        """Inject a fault now and record its outcome."""
+    def _strike(self, number: int, action: Inject, delivered: FaultOutcome | None = None) -> None:
+        """Inject a fault now and record its outcome.  A cancellation waits for its await, and then comes back as `delivered`."""
         world = self.world
         fault = action.fault
+        if isinstance(fault, Cancellation):
+            if delivered is None:
+                self._waiting[number] = action
+                self._canceller.arm(fault, lambda outcome: self._strike(number, action, outcome))
+                return
+            del self._waiting[number]
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
         outer = world.strike_index, world.strike_action, world.striking
         index = world.strike_index = world.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
@@ -338,7 +349,7 @@ class Session:
         # Read the phases before the fault can change them.
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in world.machines.items()}
         with world.drive:
-            result = inject_fault(fault, number, world)
+            result = delivered or inject_fault(fault, number, world)
         world.strike_index, world.strike_action, world.striking = outer
         if world.event_log.trace is not None:
             world.event_log.amend(index, outcome_detail(result))
@@ -491,6 +502,7 @@ class Session:
         for number, action in self._waiting.items():
             self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.index))
         self._waiting.clear()
+        self._canceller.waiting.clear()
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
         world.incident("calm")

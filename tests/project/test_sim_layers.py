@@ -21,6 +21,7 @@ TYPE_ONLY_UPWARD = {
         "threaded.engine",
     ],
     "world": [
+        "faults.cancellation",
         "budget", "cpu", "fault", "faults.clock", "faults.crash", "faults.disk", "faults.keys", "faults.membership", "faults.packet",
         "faults.partition", "faults.pause", "faults.process", "faults.scripted", "interpose.current", "interpose.logs",
         "interpose.patching", "kernel.address", "machine", "net.network", "runtime.watchdog", "scenario",
