@@ -359,6 +359,9 @@ class Scenario:
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
 
+    def _prolong_phase(self, world: World) -> None:
+        """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
+
     def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
 

@@ -491,6 +491,7 @@ class Session:
         start = self.world.now if self._lingers_from is None else self._lingers_from
         with self.world.drive:
             self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
+            self.scenario._prolong_phase(self.world)
 
     def _calm_down(self) -> None:
         world = self.world
@@ -514,6 +515,7 @@ class Session:
             world.restart(machine)
         self._survived = len(impaired(world)) <= self.scenario.survives()
         world.advance(self.scenario.calm)
+        self.scenario._prolong_phase(world)
         client = next(iter(self._desks.values()), None)
         if client is not None and client.open is not None:
             # The final operations run on this client, so wait until it is idle.

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from .thread import SimThread
 
-__all__ = ["dispatch", "here", "stop_if_halted"]
+__all__ = ["as_real_thread", "dispatch", "here", "stop_if_halted"]
 
 
 class _Here(threading.local):
@@ -30,6 +31,16 @@ def dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callabl
         return real(*args, **kwargs) if thread is None else simulated(thread, *args, **kwargs)
 
     return either
+
+
+@contextmanager
+def as_real_thread() -> Iterator[None]:
+    """Give the code inside the block real locks, pipes and threads, although a simulated thread calls it."""
+    thread, here.thread = here.thread, None
+    try:
+        yield
+    finally:
+        here.thread = thread
 
 
 def stop_if_halted(*, pausable: bool = True) -> None:

@@ -96,6 +96,12 @@ class ThreadEngine:
         self.main.interrupts.append(handler)
         self.main.wake()
 
+    @staticmethod
+    def keeps_process_alive(thread: SimThread) -> bool:
+        """Return False for a daemon, and for an idle worker of an executor, which Python stops at exit."""
+        queue = _threads_queues.get(thread.public) if thread.public is not None else None
+        return not thread.daemon and (queue is None or thread.waiting_for is not queue)
+
     def _run_main(self, program: Callable[[], Any], loop: str) -> None:
         try:
             result = program()
@@ -137,7 +143,7 @@ class ThreadEngine:
                     thread.wake()
             if not runnable:
                 self.may_be_trio = False
-                if self.main.done and not any(map(_keeps_process_alive, self.threads)):
+                if self.main.done and not any(map(self.keeps_process_alive, self.threads)):
                     self.finished = True
                     return None
                 return timers[0][0] if timers else inf
@@ -231,9 +237,3 @@ class ThreadEngine:
 
 async def _await(awaitable: Awaitable[object]) -> None:
     await awaitable
-
-
-def _keeps_process_alive(thread: SimThread) -> bool:
-    """Return False for a daemon, and for an idle worker of an executor, which Python stops at exit."""
-    queue = _threads_queues.get(thread.public) if thread.public is not None else None
-    return not thread.daemon and (queue is None or thread.waiting_for is not queue)
