@@ -20,6 +20,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import LINGER, Session
 from ...sim.targeting import UNSYNCED
+from ...sim.threaded.context import as_real_thread
 from .points import Crash, Point, crash_action
 
 if TYPE_CHECKING:
@@ -81,7 +82,7 @@ class BaselineRun(Session):
         """Handle a host reaching an injection point.  Return True if the host should crash there."""
         self.crossings[machine.name, event] += 1
         point = Point(machine.name, event, self.crossings[machine.name, event], self.world.now, str(machine.observed.get("phase", "")))
-        with running.outside():
+        with running.outside(), as_real_thread():
             try:
                 crash = self.ask(point, machine)
             except Exception as error:  # noqa: BLE001  # raised here, it would reach the host's code, which might swallow it
@@ -113,6 +114,7 @@ class BaselineRun(Session):
             return record
         with self.world.drive:
             self.world.advance(self.scenario.calm)
+            self.scenario._prolong_phase(self.world)
             self._call_final_operations()
         history = self.world.history
         verdicts = tuple(check_events(each, history) for each in self.properties)
@@ -130,6 +132,7 @@ class BaselineRun(Session):
             machine.armed = {}
             world.restart(machine)
         self._settle(LINGER + self.scenario.calm)
+        self.scenario._prolong_phase(world)
         self._call_final_operations()
 
     def _settle(self, within: float) -> None:

@@ -22,6 +22,8 @@ from types import FrameType
 from typing import NoReturn
 
 from ...sim import sqlite
+from ...sim.runtime.teardown import open_worlds
+from ...sim.threaded.engine import ThreadEngine
 from ...sim.user_errors import describe_user_error
 
 __all__ = ["ChildError", "ForkError", "ForkPool", "fork_is_safe", "run_in_child", "within_sqlite"]
@@ -42,9 +44,25 @@ class ChildError(Exception):
     """A child process raised an exception or died."""
 
 
+def _has_simulated_threads() -> bool:
+    return any(isinstance(machine.engine, ThreadEngine) for world in open_worlds for machine in world.machines.values())
+
+
+def _fork_without_handlers() -> int:
+    """Fork a process that has one OS thread, and skip the handlers of `os.register_at_fork`.
+
+    Those of threading, asyncio and concurrent.futures assume that all other threads are gone in the child.  Simulated threads live on.
+    """
+    sys.audit("os.fork")
+    process: int = ctypes.PyDLL(None, use_errno=True).fork()
+    if process < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return process
+
+
 def _fork() -> int:
     try:
-        return os.fork()
+        return _fork_without_handlers() if _has_simulated_threads() else os.fork()
     except Exception as error:
         raise ForkError(describe_user_error(error)) from error
 

@@ -7,10 +7,11 @@ Each start of the host executes the script again and reloads the user's modules 
 from __future__ import annotations
 
 import ast
+import asyncio
 import inspect
 import re
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Mapping
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -24,10 +25,13 @@ from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.frames import innermost_user_frame
 from ...sim.scenario import Scenario
+from ...sim.threaded.waiter import calling_thread
 from .imports import script_imports
+from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
+    from ...sim.world import World
 
 __all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "load_script"]
 
@@ -88,6 +92,11 @@ class Script(Scenario):
     def __init__(self) -> None:
         self.printed: tuple[str, ...] | None = None
         """The lines that `main` printed before the first restart."""
+        self.working = False
+        """True from the start of a threaded `main` or `check` until one of them returns."""
+
+    def _prolong_phase(self, world: World) -> None:
+        advance_while(world, lambda: self.working)
 
     @classmethod
     def code_digest(cls) -> str:
@@ -136,28 +145,60 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
         exec(code, module.__dict__)  # noqa: S102  # the user asked to run this script
         return module.__dict__
 
-    async def host(host: SimHost) -> None:
-        scenario = host.world.scenario
-        assert isinstance(scenario, Script)
+    tree = ast.parse(source)
+    on_asyncio = uses_asyncio(tree)
+    on_trio = set() if on_asyncio else async_functions(tree)
+
+    def call(host: SimHost) -> object:
+        """Call `main` in the first incarnation, and `check` in the others."""
         if host.incarnation == 1:
-            await _call_and_await(begin()[functions[0]])
-            await host.killpoint(ENDED)
-            return
+            return begin()[functions[0]]()
+        scenario = _scenario_of(host)
         if scenario.printed is None:
             scenario.printed = tuple(line.text for line in host.world.logs if line.level == "print")
-        try:
-            check = begin()[functions[1]]
-            reason = await _call_and_await(check, *([list(scenario.printed)] if inspect.signature(check).parameters else []))
-        except Exception as error:  # noqa: BLE001  # `check` may report a failure with any exception
-            frame = innermost_user_frame(error)
-            where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
-            message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
-            host.observe(check=(type(error).__name__, message, where))
-        else:
-            if isinstance(reason, bool):  # `return everything_is_there` could be meant either way
-                reason = f"check() returned {reason}: let it return nothing if all is well, and otherwise the reason"
-            host.observe(check=("reason", str(reason), "") if reason else "passed")
+        check = begin()[functions[1]]
+        return check(*([list(scenario.printed)] if inspect.signature(check).parameters else []))
 
+    async def trio_host(host: SimHost, started: object = None) -> None:
+        try:
+            result = call(host) if started is None else started
+            result = await result if inspect.isawaitable(result) else result
+        except Exception as error:  # `check` may report a failure with any exception
+            if host.incarnation == 1:
+                raise
+            _report_exception(host, error)
+        else:
+            if host.incarnation == 1:
+                await host.killpoint(ENDED)
+            else:
+                _report_result(host, result)
+        _scenario_of(host).working = False
+
+    def threaded_host(host: SimHost) -> object:
+        _scenario_of(host).working = True
+        if host.incarnation > 1 and functions[1] in on_trio:
+            return trio_host(host)
+        calling_thread().engine.may_be_trio = False  # or a stray call into trio would run the function a second time
+        try:
+            result = call(host)
+            if inspect.isawaitable(result):
+                if not on_asyncio:
+                    return trio_host(host, result)
+                result = asyncio.run(_await(result))
+        except Exception as error:  # `check` may report a failure with any exception
+            if host.incarnation == 1:
+                raise
+            _report_exception(host, error)
+        else:
+            if host.incarnation == 1:
+                join_threads()
+                _ = host.killpoint(ENDED)  # an ordinary call in a thread
+            else:
+                _report_result(host, result)
+        _scenario_of(host).working = False
+        return None
+
+    host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
     members |= {"name": name, "__module__": __name__}
     if functions != FUNCTIONS:
@@ -165,6 +206,24 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
     return type("Script", (Script,), members)
 
 
-async def _call_and_await(function: Callable[..., Any], *arguments: object) -> object:
-    result = function(*arguments)
-    return await result if inspect.isawaitable(result) else result
+def _scenario_of(host: SimHost) -> Script:
+    scenario = host.world.scenario
+    assert isinstance(scenario, Script)
+    return scenario
+
+
+async def _await(awaitable: Awaitable[object]) -> object:
+    return await awaitable
+
+
+def _report_exception(host: SimHost, error: Exception) -> None:
+    frame = innermost_user_frame(error)
+    where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
+    message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
+    host.observe(check=(type(error).__name__, message, where))
+
+
+def _report_result(host: SimHost, reason: object) -> None:
+    if isinstance(reason, bool):  # `return everything_is_there` could be meant either way
+        reason = f"check() returned {reason}: let it return nothing if all is well, and otherwise the reason"
+    host.observe(check=("reason", str(reason), "") if reason else "passed")
