@@ -7,6 +7,7 @@ Each workload is written once for trio and once for asyncio.  The simulators alt
 whose speed drifts.  All figures are medians.
 
 - echo: one server and four clients, each with 3,000 round trips of 8 bytes over TCP, at a latency of 1 to 10 ms
+- asyncio echo, blocking echo: the same with Killpoint running asyncio, or threads with blocking sockets
 - messages: the same with Killpoint's host messages, while the other simulators use TCP
 - heartbeats: three nodes that send each other a heartbeat every 50 ms for 300 virtual seconds
 """
@@ -15,7 +16,9 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import socket
 import statistics
+import threading
 import time
 from collections.abc import Callable
 
@@ -73,10 +76,47 @@ def killpoint_echo() -> None:
             assert len(await stream.receive_some()) == SIZE
         host.observe(done=True)
 
+    _run_echo(server, client)
+
+
+def _run_echo(server: Callable[[Host], object], client: Callable[[Host], object]) -> None:
     world = _world({"server": server, **{f"c{number}": client for number in range(CLIENTS)}})
     world.advance(200.0)
     assert all(world.machines[f"c{number}"].observed.get("done") for number in range(CLIENTS))
     world.bury()
+
+
+def killpoint_asyncio_echo() -> None:
+    """Echo over TCP, with the same asyncio programs as the other simulators."""
+
+    def client(host: Host) -> None:
+        asyncio.run(_echo_client())
+        host.observe(done=True)
+
+    _run_echo(lambda _host: asyncio.run(_echo_server()), client)
+
+
+def killpoint_blocking_echo() -> None:
+    """Echo over TCP, with blocking sockets and a thread per connection."""
+
+    def handle(connection: socket.socket) -> None:
+        while data := connection.recv(64):
+            connection.sendall(data)
+
+    def server(_host: Host) -> None:
+        listener = socket.create_server(("", 8000))
+        while True:
+            threading.Thread(target=handle, args=listener.accept()[:1]).start()
+
+    def client(host: Host) -> None:
+        time.sleep(0.01)
+        with socket.create_connection(("server", 8000)) as connection:
+            for _ in range(TRIPS):
+                connection.sendall(b"x" * SIZE)
+                assert len(connection.recv(64)) == SIZE
+        host.observe(done=True)
+
+    _run_echo(server, client)
 
 
 def killpoint_messages() -> None:
@@ -93,10 +133,7 @@ def killpoint_messages() -> None:
             await host.receive()
         host.observe(done=True)
 
-    world = _world({"server": server, **{f"c{number}": client for number in range(CLIENTS)}})
-    world.advance(200.0)
-    assert all(world.machines[f"c{number}"].observed.get("done") for number in range(CLIENTS))
-    world.bury()
+    _run_echo(server, client)
 
 
 def killpoint_heartbeats() -> None:
@@ -211,6 +248,8 @@ def simloom_heartbeats() -> None:
 ECHOED, BEATS = CLIENTS * TRIPS * 2, int(SECONDS / INTERVAL) * len(NODES) * (len(NODES) - 1)
 RUNS: dict[str, dict[str, Callable[[], None]]] = {
     "echo": {"killpoint": killpoint_echo, "simloop": simloop_echo, "simloom": simloom_echo},
+    "asyncio echo": {"killpoint": killpoint_asyncio_echo, "simloop": simloop_echo},
+    "blocking echo": {"killpoint": killpoint_blocking_echo, "simloop": simloop_echo},
     "messages": {"killpoint": killpoint_messages, "simloop": simloop_echo, "simloom": simloom_echo},
     "heartbeats": {"killpoint": killpoint_heartbeats, "simloop": simloop_heartbeats, "simloom": simloom_heartbeats},
 }

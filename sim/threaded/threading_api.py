@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import threading
+import weakref
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from queue import SimpleQueue
 from typing import Any
 
 from .context import dispatch, here
@@ -17,7 +19,7 @@ _POOL_SIZE = 8
 """The default size of an executor.  The real default depends on the number of processors."""
 
 _REAL = dict(vars(threading.Thread))
-_init_pool = ThreadPoolExecutor.__init__
+_init_pool, _real_submit = ThreadPoolExecutor.__init__, ThreadPoolExecutor.submit
 
 
 def hash_by_age(thing: Any) -> int:
@@ -91,6 +93,14 @@ def _create_pool(
     _init_pool(pool, _POOL_SIZE if max_workers is None else max_workers, prefix, *args, **kwargs)
 
 
+def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
+    # An executor in a module global outlives its process.  Its workers and queued calls must not.
+    if getattr(pool, "_killpoint_engine", lambda: None)() is not thread.engine:
+        pool._killpoint_engine = weakref.ref(thread.engine)
+        pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
+    return _real_submit(pool, *args, **kwargs)
+
+
 _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "get_ident": lambda thread: thread.ident,
     "get_native_id": _native_id,
@@ -109,5 +119,6 @@ METHODS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (threading.Thread, "join", _join),
     (threading.Thread, "is_alive", _is_alive),
     (ThreadPoolExecutor, "__init__", _create_pool),
+    (ThreadPoolExecutor, "submit", _submit),
 )
 """Replacements for methods, as (class, name, function that takes the calling thread first)."""
