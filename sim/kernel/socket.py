@@ -538,6 +538,14 @@ class SimSocket:
         return mask | (POLLOUT | POLLWRNORM if connection.writable else 0)
 
     @property
+    def read_events(self) -> int:
+        """The events that matter to a poll for reading only.  This is `events` with a fast path for a healthy connection."""
+        connection = self._connection
+        if connection is None or not connection.opened or connection.ended or connection.deaf or connection.error or connection.reset:
+            return self.events
+        return POLLIN if connection.buffer else 0
+
+    @property
     def writable(self) -> bool:
         """True if sending, or learning how a connection attempt ended, would not wait."""
         return self._connection is None or self._connection.writable

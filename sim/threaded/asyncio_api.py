@@ -7,12 +7,13 @@ hash by age.  Tasks are also numbered per incarnation.  The order of ready callb
 from __future__ import annotations
 
 import asyncio
+from time import monotonic
 from typing import Any
 
 from .context import here
 from .threading_api import hash_by_age
 
-__all__ = ["Future", "Task"]
+__all__ = ["Future", "Task", "create_future", "loop_time"]
 
 
 class Task(asyncio.Task[Any]):
@@ -33,3 +34,17 @@ class Future(asyncio.Future[Any]):
     """An asyncio future that is hashed by age."""
 
     __hash__ = hash_by_age
+
+
+# A loop calls these two for every message, so they do without the generic `dispatch`.
+
+
+def create_future(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
+    """Replace `loop.create_future`."""
+    return asyncio.Future(loop=loop) if here.thread is None else Future(loop=loop)
+
+
+def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
+    """Replace `loop.time`."""
+    thread = here.thread
+    return monotonic() if thread is None else thread.engine.clock.monotonic()

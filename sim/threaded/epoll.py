@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import select
 from functools import partial
+from select import POLLIN
 from typing import Any
 
 from ..interpose.polling import ALWAYS, Epoll, descriptor_of
@@ -89,7 +90,7 @@ class ThreadEpoll(Epoll):
             if mask and number in is_open:
                 sock, watch, mark = self._watches[number]
                 watch.task = mark
-                if events := sock.events & (mask | ALWAYS):
+                if events := (sock.read_events if mask == POLLIN else sock.events) & (mask | ALWAYS):
                     found.append((number, events))
         self._changed = dict(found)
         if 0 < maxevents < len(found):

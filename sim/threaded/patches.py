@@ -43,13 +43,14 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
         *((module, name, partial(_on_pipe, getattr(module, name), function)) for module, name, function in pipes.DESCRIPTOR_FUNCTIONS),
         (select, "epoll", ThreadEpoll),
         (ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs)),
-        (asyncio.BaseEventLoop, "create_future", lambda _thread, loop: asyncio_api.Future(loop=loop)),
     )
     for owner, name, function in functions:
         if hasattr(owner, name):
             yield owner, name, dispatch(getattr(owner, name), function)
     if (selector := getattr(selectors, "EpollSelector", None)) is not None:
         yield selector, "_selector_cls", staticmethod(dispatch(selector._selector_cls, ThreadEpoll))
+    yield asyncio.BaseEventLoop, "create_future", asyncio_api.create_future
+    yield asyncio.BaseEventLoop, "time", asyncio_api.loop_time
     yield asyncio.tasks, "Task", asyncio_api.Task
     for kind in (threading.Thread, concurrent.futures.Future, asyncio.tasks._GatheringFuture):  # type: ignore[attr-defined]
         yield kind, "__hash__", threading_api.hash_by_age

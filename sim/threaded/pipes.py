@@ -46,6 +46,8 @@ class PipeEnd:
         closed = 0 if self.peer._numbers else POLLHUP if self._reads else POLLERR
         return (POLLIN if readable else 0) | (POLLOUT if self._writes else 0) | closed
 
+    read_events = events
+
     def duplicate(self) -> int:
         """Return a new descriptor for this end."""
         self._numbers.append(self._stack.register(self))  # type: ignore[arg-type]  # it has what the kernel uses

@@ -250,6 +250,7 @@ ALLOWED = {
         (f"sim/threaded/{name}.py", "threading"): "simulates threads, of which only one runs at a time"
         for name in ("carriers", "context", "locks", "patches", "thread", "thread_state", "threading_api")
     },
+    ("sim/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
     ("model/civictrust/health.py", "time"): "a node's own clock, which is simulated where its host is",
     ("model/statehouse/engine.py", "time"): "a daemon's own clock, likewise",
     ("model/statehouse/engine.py", "uuid"): "ids of transactions, from the host's entropy",
