@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..frames import is_program
 from ..runtime import debugging
+from ..sqlite.interception import VFS_PREFIX
 from . import current as running
 from .files import FIRST_DESCRIPTOR, is_code
 
@@ -51,7 +52,7 @@ _EVENTS = frozenset((*_FILES, *_METADATA, *_PROCESS, *_NETWORK, *_OTHER, _MAPPIN
 _WATCHED = _EVENTS | debugging.EVENTS
 """One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
-_INSTEAD = {"sqlite3.connect": "; `killpoint.sqlite.connect` opens a database on its simulated disk, and gives a connection of apsw"}
+_INSTEAD = {"sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk"}
 """Advice to append to the error, by audit event."""
 
 _WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
@@ -94,7 +95,7 @@ def report(what: str, arguments: tuple[Any, ...]) -> None:
 
 
 def _is_harmless(event: str, arguments: tuple[Any, ...]) -> bool:
-    """Return True for events that are not escapes: reading code, in-memory databases, anonymous maps and import-time setup."""
+    """Return True for events that are not escapes: reading code, simulated databases, anonymous maps and import-time setup."""
     if event in ("os.putenv", "os.unsetenv"):
         return _is_package_import(sys._getframe(1).f_back)
     if event == _MAPPING:
@@ -104,7 +105,7 @@ def _is_harmless(event: str, arguments: tuple[Any, ...]) -> bool:
     if event == "open":
         path, _, flags = arguments
         return isinstance(path, int) or (isinstance(flags, int) and not flags & _WRITING and is_code(path))
-    return event == "sqlite3.connect" and str(arguments[0]) == ":memory:"
+    return event == "sqlite3.connect" and (str(arguments[0]) == ":memory:" or f"vfs={VFS_PREFIX}" in str(arguments[0]))
 
 
 def _is_package_import(frame: FrameType | None) -> bool:

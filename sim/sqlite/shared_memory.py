@@ -10,15 +10,18 @@ The memory belongs to one incarnation of a host.  After a kill, the next connect
 from __future__ import annotations
 
 import ctypes
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
-import apsw
+if TYPE_CHECKING:
+    import apsw
 
 __all__ = ["SharedMemory", "attach_shared_memory"]
 
 SLOTS = 8
-_OK, _BUSY = apsw.SQLITE_OK, apsw.SQLITE_BUSY
+_OK, _BUSY = 0, 5
+_SHM_UNLOCK, _SHM_SHARED = 1, 4
+_FCNTL_FILE_POINTER = 7
 
 _int, _pointer = ctypes.c_int, ctypes.c_void_p
 _Map = ctypes.PYFUNCTYPE(_int, _pointer, _int, _int, _int, ctypes.POINTER(_pointer))
@@ -65,8 +68,8 @@ class SharedMemory:
     def lock(self, user: int, first: int, count: int, flags: int) -> bool:
         """Acquire or release a range of locks, all or none.  Return False on a conflict."""
         slots = range(first, first + count)
-        shared = bool(flags & apsw.SQLITE_SHM_SHARED)
-        if flags & apsw.SQLITE_SHM_UNLOCK:
+        shared = bool(flags & _SHM_SHARED)
+        if flags & _SHM_UNLOCK:
             for slot in slots:
                 self._shared[slot].discard(user)
                 if self._exclusive.get(slot) == user:
@@ -86,7 +89,7 @@ class SharedMemory:
         """Detach a connection.  Free the memory if it was the last one or `delete` is true."""
         self._users.discard(user)
         for slot in range(SLOTS):
-            self.lock(user, slot, 1, apsw.SQLITE_SHM_UNLOCK)
+            self.lock(user, slot, 1, _SHM_UNLOCK)
         if delete or not self._users:
             self._regions.clear()
 
@@ -103,7 +106,7 @@ _copies: dict[int, tuple[_Methods, _Memories, dict[int, SharedMemory]]] = {}
 def attach_shared_memory(connection: apsw.Connection, memory: SharedMemory) -> None:
     """Attach shared memory to the main database file of a connection."""
     holder = ctypes.c_void_p()
-    connection.file_control("main", apsw.SQLITE_FCNTL_FILE_POINTER, ctypes.addressof(holder))
+    connection.file_control("main", _FCNTL_FILE_POINTER, ctypes.addressof(holder))
     assert holder.value is not None
     file = _File.from_address(holder.value)
     address = ctypes.addressof(file.methods.contents)

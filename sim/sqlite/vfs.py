@@ -1,27 +1,18 @@
-"""A SQLite VFS that stores files on the disk of the running host.
-
-One VFS serves all hosts.  Locks belong to an incarnation: its connections see each other's locks, and a kill releases them all.  As on
-Linux, the first sync of a possibly new journal also syncs its directory.  A delete syncs the directory only if SQLite asks for it, as it
-does with `synchronous=EXTRA`.
-"""
+"""An apsw VFS that stores files on the disk of the running host.  One VFS serves all hosts."""
 
 from __future__ import annotations
 
 import errno
-import os
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import apsw
 
 from ..disk import SECTOR
-from ..fs.nodes import Directory
-from ..fs.process import files_of
 from ..interpose import current as running
 from ..interpose import threads
-from ..interpose.files import name_of, temporary_folder
-from ..interpose.posix import remove
+from ..interpose.files import name_of
+from .files import DatabaseFile, Locks, delete, full_name, julian_milliseconds, temporary_name
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -31,42 +22,7 @@ __all__ = ["NAME", "Locks", "SimFile", "full_name", "register"]
 NAME = "killpoint"
 """The name of the VFS, for `apsw.Connection(path, vfs=...)`."""
 
-_NEW_JOURNALS = apsw.SQLITE_OPEN_MAIN_JOURNAL | apsw.SQLITE_OPEN_SUPER_JOURNAL | apsw.SQLITE_OPEN_WAL
-_NONE, _SHARED, _RESERVED, _PENDING, _EXCLUSIVE = range(5)
-
-
 _Result = TypeVar("_Result")
-
-
-class Locks:
-    """The lock level of each open handle of one database file."""
-
-    def __init__(self) -> None:
-        self.held: dict[SimFile, int] = {}
-
-    def take(self, file: SimFile, level: int) -> bool:
-        """Raise a handle's lock to `level`.  Return False if another handle's lock conflicts."""
-        others = [held for holder, held in self.held.items() if holder is not file]
-        mine = self.held.get(file, _NONE)
-        if level <= mine:
-            return True
-        if level == _SHARED and any(held >= _PENDING for held in others):
-            return False
-        if level == _RESERVED and any(held >= _RESERVED for held in others):
-            return False
-        if level == _EXCLUSIVE and any(held >= _SHARED for held in others):
-            if all(held < _RESERVED for held in others):
-                self.held[file] = _PENDING
-            return False
-        self.held[file] = level
-        return True
-
-    def release(self, file: SimFile, level: int) -> None:
-        """Lower a lock to a level."""
-        if level == _NONE:
-            self.held.pop(file, None)
-        elif self.held.get(file, _NONE) > level:
-            self.held[file] = level
 
 
 def running_machine() -> Machine:
@@ -81,44 +37,33 @@ def running_machine() -> Machine:
     return machine
 
 
-class SimFile:
-    """A file that SQLite has opened in one incarnation of a host."""
+class SimFile(DatabaseFile):
+    """A database file with the methods that apsw calls."""
 
     def __init__(self, machine: Machine, path: str, flags: int) -> None:
-        self.machine = machine
-        self.name = full_name(machine, path)
-        files = self._files = files_of(machine)
-        access = os.O_RDWR if flags & apsw.SQLITE_OPEN_READWRITE else os.O_RDONLY
-        created = os.O_CREAT if flags & apsw.SQLITE_OPEN_CREATE else 0
-        self._descriptor = files.open_path(path, access | created, 0o644)
-        self._file = files.open[self._descriptor]
-        if isinstance(self._file.node, Directory):
-            files.close(self._descriptor)
-            raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), path)
-        # Sync the directory even for an existing journal, because an earlier process may have died before syncing its name.
-        self._sync_directory = bool(created and flags & _NEW_JOURNALS)
+        super().__init__(machine, path, flags)
         self._delete = bool(flags & apsw.SQLITE_OPEN_DELETEONCLOSE)
-        self._locks = files.locks.setdefault(self.name, Locks())
 
     def xRead(self, amount: int, offset: int) -> bytes:  # noqa: N802  # SQLite's names, here and below
         """Read up to `amount` bytes at `offset`."""
-        return self._unless_dead(lambda: self._file.read_at(amount, offset)) or b""
+        return self._unless_dead(lambda: self.file.read_at(amount, offset)) or b""
 
     def xWrite(self, data: bytes, offset: int) -> None:  # noqa: N802
         """Write, extending the file."""
-        self._unless_dead(lambda: self._write(bytes(data), offset))
+        self._unless_dead(lambda: self.write(bytes(data), offset))
 
     def xTruncate(self, size: int) -> None:  # noqa: N802
         """Cut the file."""
-        self._unless_dead(lambda: self._file.truncate(size))
+        self._unless_dead(lambda: self.file.truncate(size))
 
     def xSync(self, _flags: int) -> None:  # noqa: N802
         """Make the content durable, and also the name of a new journal."""
-        self._unless_dead(self._sync)
+        # SQLite holds the connection's mutex.  If a host thread waited here, another thread could block on it in C and hang the simulation.
+        self._unless_dead(lambda: self.sync(waits=threads.current() is None))
 
     def xFileSize(self) -> int:  # noqa: N802
         """Return the size in bytes."""
-        return self._file.size
+        return self.file.size
 
     def xLock(self, level: int) -> None:  # noqa: N802
         """Raise the lock to `level`.
@@ -126,16 +71,16 @@ class SimFile:
         Raises:
             apsw.BusyError: Another connection holds a conflicting lock.
         """
-        if not self._locks.take(self, level):
+        if not self.locks.take(self, level):
             raise apsw.BusyError("database is locked")
 
     def xUnlock(self, level: int) -> None:  # noqa: N802
         """Lower the lock to `level`."""
-        self._locks.release(self, level)
+        self.locks.release(self, level)
 
     def xCheckReservedLock(self) -> bool:  # noqa: N802
         """Return True if any connection holds a reserved or stronger lock."""
-        return any(held >= _RESERVED for held in self._locks.held.values())
+        return self.locks.is_reserved()
 
     def xFileControl(self, _operation: int, _pointer: int) -> bool:  # noqa: N802
         """Return False, because no file control is supported."""
@@ -150,24 +95,10 @@ class SimFile:
         return 0
 
     def xClose(self) -> None:  # noqa: N802
-        """Release the locks and close the file.  Delete it if it was opened as delete-on-close."""
-        self._locks.release(self, _NONE)
-        self._files.close(self._descriptor)
+        """Release the locks and close the file."""
+        self.close()
         if self._delete:
-            self._unless_dead(lambda: _delete(self.machine, self.name))
-
-    def _write(self, data: bytes, offset: int) -> None:
-        done = 0
-        while done < len(data):  # a nearly full disk accepts short writes before it fails
-            done += self._file.write_at(data[done:], offset + done)
-
-    def _sync(self) -> None:
-        # SQLite holds the connection's mutex.  If a host thread waited here, another thread could block on it in C and hang the simulation.
-        self._file.sync(waits=threads.current() is None)
-        if self._sync_directory:
-            self._sync_directory = False
-            with suppress(OSError):  # as on Linux, where SQLite ignores this error
-                sync_directory(self.machine, self.name)
+            self._unless_dead(lambda: delete(self.machine, self.name))
 
     def _unless_dead(self, operation: Callable[[], _Result]) -> _Result | None:
         """Run a file operation and translate its errors.  For a killed program, do nothing and return None.
@@ -176,34 +107,16 @@ class SimFile:
             apsw.FullError: The disk is full.
             apsw.IOError: The disk failed.
         """
-        if not self._files.alive:
+        if not self.files.alive:
             return None
         try:
             return operation()
         except OSError as error:
-            if not self._files.alive:
+            if not self.files.alive:
                 return None
             if error.errno == errno.ENOSPC:
                 raise apsw.FullError(str(error)) from error
             raise apsw.IOError(str(error)) from error
-
-
-def full_name(machine: Machine, path: str) -> str:
-    """Return the path from the root that a path leads to, without a leading slash."""
-    try:
-        return files_of(machine).locate(path, follow=True).path
-    except OSError:  # opening it fails, too
-        return name_of(path)
-
-
-def sync_directory(machine: Machine, name: str) -> None:
-    """Sync the directory that contains a file."""
-    files = files_of(machine)
-    files.sync_directory(files.locate(f"/{name}").parent)
-
-
-def _delete(machine: Machine, name: str) -> None:
-    remove(machine, os.remove, f"/{name}")
 
 
 class SimVFS(apsw.VFS):
@@ -217,7 +130,7 @@ class SimVFS(apsw.VFS):
         machine = running_machine()
         path = name if name is None or isinstance(name, str) else name.filename()
         if path is None:
-            path = f"{temporary_folder(machine)}/sqlite-{machine.entropy.getrandbits(40):010x}"
+            path = temporary_name(machine)
         if flags[0] & apsw.SQLITE_OPEN_MAIN_DB:
             _reseed_from_host()
         flags[1] = flags[0]
@@ -237,10 +150,7 @@ class SimVFS(apsw.VFS):
         if machine is None or not machine.alive:
             return  # a dead program's connection is being freed
         try:
-            name = full_name(machine, path)
-            _delete(machine, name)
-            if sync:
-                sync_directory(machine, name)
+            delete(machine, full_name(machine, path), sync=sync)
         except OSError as error:
             if machine.alive:
                 raise apsw.IOError(str(error)) from error
@@ -261,7 +171,7 @@ class SimVFS(apsw.VFS):
 
     def xCurrentTimeInt64(self) -> int:  # noqa: N802
         """Return the host's time as a Julian day number in milliseconds."""
-        return round(running_machine().clock.wall() * 1000) + 210_866_760_000_000
+        return julian_milliseconds(running_machine())
 
     def xCurrentTime(self) -> float:  # noqa: N802
         """Return the host's time as a Julian day number."""

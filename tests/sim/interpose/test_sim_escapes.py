@@ -41,7 +41,7 @@ def play(act, *, seconds=1.0):
 
 
 ESCAPES = {
-    "sqlite3.connect": lambda folder: sqlite3.connect(folder / "x.db").close(),
+    "sqlite3.connect": lambda folder: sqlite3.Connection(folder / "x.db").close(),
     "open": lambda folder: creates(str(folder / "x"), "w").close(),
     "os.link": lambda folder: posix.link("/proc/self/exe", folder / "x"),
     "os.symlink": lambda folder: posix.symlink("nothing", folder / "x"),
@@ -61,7 +61,7 @@ def test_an_escape_is_an_error_at_its_line_and_does_not_happen(event, tmp_path, 
     assert crash.detail["error"] == "EscapeError"
     assert crash.detail["message"].startswith(f"{event}(")
     assert "this call escapes from the simulated host n2" in crash.detail["message"]
-    assert ("killpoint.sqlite.connect" in crash.detail["message"]) is (event == "sqlite3.connect")
+    assert ("call `sqlite3.connect`" in crash.detail["message"]) is (event == "sqlite3.connect")
     assert "test_sim_escapes.py" in crash.detail["where"]
     assert not went_on
     assert list(tmp_path.iterdir()) == []
@@ -71,7 +71,7 @@ def test_an_escape_is_an_error_at_its_line_and_does_not_happen(event, tmp_path, 
 
 def test_the_warn_policy_allows_an_escape_and_records_it_once_per_line(tmp_path, monkeypatch):
     monkeypatch.setenv(VARIABLE, "warn")
-    (escape,), went_on, _ = play(lambda: [sqlite3.connect(tmp_path / "x.db").close() for _ in range(3)])
+    (escape,), went_on, _ = play(lambda: [sqlite3.Connection(tmp_path / "x.db").close() for _ in range(3)])
     assert went_on
     assert (tmp_path / "x.db").exists()
     assert (escape.kind, escape.host, escape.detail["what"]) == ("escape", "n2", "sqlite3.connect")
@@ -119,7 +119,7 @@ def test_escapes_are_counted_in_the_summary(tmp_path, monkeypatch):
     monkeypatch.setenv(VARIABLE, "warn")
 
     async def program(host):
-        sqlite3.connect(tmp_path / "x.db").close()
+        sqlite3.Connection(tmp_path / "x.db").close()
         await trio.sleep_forever()
 
     class Escaping(Scenario):

@@ -1,0 +1,27 @@
+"""Redirect `sqlite3.connect` for hosts.  The function is patched in place, so every name for it is affected."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..interpose import current as running
+from ..interpose.native import Native
+
+__all__ = ["NATIVES", "VFS_PREFIX"]
+
+VFS_PREFIX = "killpoint-host-"
+"""The start of the name of each incarnation's VFS."""
+
+
+def _connect(*args: Any, **kwargs: Any) -> Any:
+    with running.outside():
+        from .connections import connect  # noqa: PLC0415  # most worlds never need it
+    return connect(*args, **kwargs)
+
+
+try:
+    import _sqlite3
+except ImportError:  # Python can be built without SQLite
+    NATIVES: tuple[Native, ...] = ()
+else:
+    NATIVES = (Native(_sqlite3.connect, _connect),)
