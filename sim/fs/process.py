@@ -49,6 +49,8 @@ class HostFiles:
         self.locks: dict[str, Any] = {}
         self.memories: dict[str, Any] = {}
         """SQLite's locks and shared memory, by path."""
+        self.sqlite: Any = None
+        """The state of the `sqlite3` module, from the first connection on."""
         self._lowest = FIRST_DESCRIPTOR + 1
         """No lower descriptor is free."""
         self._ranks: dict[str, int] = {}

@@ -26,6 +26,7 @@ from ..kernel.socket import SimSocket
 from ..runtime import finalizers
 from ..runtime.trio_parts import SLEEPING
 from ..runtime.trio_sockets import MODULES, TrioSocket, make
+from ..sqlite import interception
 from ..threaded.threading_api import IDENTITY
 from . import current as running
 from . import dns as names
@@ -207,7 +208,7 @@ def _rebind_captured_functions() -> None:
 
 _rebind_captured_functions()
 
-_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES)
+_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES)
 
 
 _BY_IDENTITY = {
