@@ -11,6 +11,8 @@ from ..sim.operations import execute_operation
 from ..sim.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
+from .bridge import ThreadedClient
+from .client_threads import ClientThreads
 from .control_channel import HostEvent, crash_detail
 from .event_log import RealEventLog
 from .host import RealClient
@@ -43,6 +45,8 @@ class ClientRunner:
         self, client: RealClient, scenario: Scenario, diary: RealEventLog, now: Callable[[], float], number: Callable[[], int]
     ) -> None:
         self.client = client
+        self.threads = ClientThreads()
+        self._execute = self.threads.execute if isinstance(client, ThreadedClient) else execute_operation
         self.dead = False
         self.idle = trio.Event()
         self.idle.set()
@@ -68,7 +72,7 @@ class ClientRunner:
         cause = self._diary.write(began, "invoke", self.client.name, detail, None, invoke)
         self.client.begin(began)
         try:
-            outcome, result, error = await execute_operation(self._scenario, spec, self.client, action.arguments)
+            outcome, result, error = await self._execute(self._scenario, spec, self.client, action.arguments)
             encode_recorded(result, f"operation {spec.name} returned", "return a tuple")
         except trio.Cancelled:
             raise  # the run is over

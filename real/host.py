@@ -23,7 +23,7 @@ from .disk import RealDisk
 from .link_filter import LinkFilter
 from .transport import Transport
 
-__all__ = ["RealClient", "RealHost", "RealHostConfig", "TransportMessage"]
+__all__ = ["RealClient", "RealHost", "RealHostConfig", "RealMessage", "TransportMessage"]
 
 
 class RealHostConfig(msgspec.Struct, frozen=True):

@@ -6,16 +6,25 @@ one for commands.  The process ends when its program ends, when it is killed, or
 
 from __future__ import annotations
 
+import asyncio
 import ctypes
+import inspect
 import os
 import signal
 import socket
 import sys
+import threading
+import traceback
+from collections.abc import Callable
+from concurrent.futures import Future
+from functools import partial
+from typing import Any, NoReturn
 
 import trio
 
 from ..explore.catalog import find_scenario
-from ..sim.host import Program
+from .blocking_sockets import gate_sockets
+from .bridge import ThreadedHost, TrioBridge
 from .clock import WallClock
 from .control_channel import ProcessChannel, crash_detail, make_host_event
 from .control_messages import ArmedPoints, Conditions, Cuts, ExternalMessage, Go, Setup
@@ -39,7 +48,11 @@ def main(up: int, orders: int) -> None:
     scenario = find_scenario(setup.scenario).mutant(setup.mutant)()
     programs = {**scenario.hosts, **scenario.spares, **scenario.outsiders, **scenario.versions.get(setup.version, {})}
     os.chdir(setup.identity.root)  # match a simulated host's working directory
-    trio.run(_run_program, setup.identity, programs[setup.identity.name], line, source)
+    program = programs[setup.identity.name]
+    if scenario.loop == "trio" and any(map(inspect.iscoroutinefunction, (program, type(program).__call__))):
+        trio.run(_run_program, setup.identity, program, line, source)
+    else:
+        _run_threaded_program(setup.identity, program, scenario.loop, line, source)
 
 
 def _die_with_the_supervisor() -> None:
@@ -48,24 +61,92 @@ def _die_with_the_supervisor() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-async def _run_program(identity: RealHostConfig, program: Program, line: ProcessChannel, source: socket.socket) -> None:
+async def _start_host(host: RealHost, identity: RealHostConfig, line: ProcessChannel, source: socket.socket, nursery: trio.Nursery) -> None:
+    """Start the transport, report that the host is ready, and wait for the command to go."""
     go = trio.Event()
+    await nursery.start(host.transport.run)
+    nursery.start_soon(_handle_commands, trio.socket.from_stdlib_socket(source), host, line, go)
+    install(identity.name, identity.addresses, identity.ports, host.transport.gate)
+    line.tell(make_host_event("ready", {}))
+    await go.wait()
+
+
+def _end_process(line: ProcessChannel, error: BaseException | None) -> NoReturn:
+    line.tell(make_host_event("exit", {}) if error is None else make_host_event("crash", crash_detail(error)))
+    os._exit(0 if error is None else 1)
+
+
+async def _run_to_end(program: Callable[[], Any], line: ProcessChannel) -> None:
+    try:
+        await program()
+    except trio.Cancelled:
+        raise  # one of the runtime's own tasks failed
+    except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
+        _end_process(line, error)
+    _end_process(line, None)
+
+
+async def _run_program(identity: RealHostConfig, program: Callable[[Any], object], line: ProcessChannel, source: socket.socket) -> None:
     host = RealHost(identity, line)
     async with trio.open_nursery() as nursery:
-        await nursery.start(host.transport.run)
-        nursery.start_soon(_handle_commands, trio.socket.from_stdlib_socket(source), host, line, go)
-        install(identity.name, identity.addresses, identity.ports, host.transport.gate)
-        line.tell(make_host_event("ready", {}))
-        await go.wait()
+        await _start_host(host, identity, line, source, nursery)
+        await _run_to_end(partial(program, host), line)
+
+
+def _run_threaded_program(
+    identity: RealHostConfig, program: Callable[[Any], object], loop: str, line: ProcessChannel, source: socket.socket
+) -> None:
+    """Run a plain or asyncio program in the main thread, where it can handle signals.  The transport gets a thread of its own."""
+    started: Future[ThreadedHost] = Future()
+
+    async def serve() -> None:
+        async with trio.open_nursery() as nursery:
+            host = ThreadedHost(identity, line, TrioBridge(nursery))
+            await _start_host(host, identity, line, source, nursery)
+            started.set_result(host)
+
+    def run_transport() -> None:
         try:
-            await program(host)
-        except trio.Cancelled:
-            raise  # one of the runtime's own tasks failed
-        except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
-            line.tell(make_host_event("crash", crash_detail(error)))
-            os._exit(1)
-        line.tell(make_host_event("exit", {}))
-        os._exit(0)
+            trio.run(serve)
+        except BaseException:  # noqa: BLE001  # the host cannot go on without its transport
+            traceback.print_exc()
+        os._exit(1)
+
+    def end(error: BaseException | None) -> None:
+        host.bridge.call_sync(partial(_end_process, line, error))
+
+    threading.Thread(target=run_transport, name="killpoint transport", daemon=True).start()
+    host = started.result()
+    gate_sockets(identity.name, identity.addresses, host.transport.gate, lambda: host.bridge.inside)
+    threading.excepthook = lambda raised: None if raised.exc_type is SystemExit else end(raised.exc_value)
+    try:
+        _call_main(program, host, loop, line)
+    except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
+        if not isinstance(error, SystemExit) or error.code not in (None, 0):
+            end(error)
+    threading._shutdown()  # type: ignore[attr-defined]  # wait for the other threads, as the interpreter does at exit
+    end(None)
+
+
+def _call_main(program: Callable[[Any], object], host: ThreadedHost, loop: str, line: ProcessChannel) -> None:
+    """Call the program.  If it is a wrapper such as `lambda host: serve(host, 1)`, run its coroutine on the scenario's loop."""
+    try:
+        result = program(host)
+    except RuntimeError as error:
+        if loop != "trio" or str(error) != "must be called from async context":
+            raise
+        host.bridge.call(partial(_run_to_end, partial(program, host), line))  # it calls trio before it returns its coroutine
+        return
+    if not inspect.isawaitable(result):
+        return
+
+    async def wait() -> None:
+        await result
+
+    if loop == "asyncio":
+        asyncio.run(wait())
+    else:
+        host.bridge.call(partial(_run_to_end, wait, line))
 
 
 async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessChannel, go: trio.Event) -> None:

@@ -11,6 +11,7 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 
@@ -32,6 +33,8 @@ from ..sim.schedule import Call, Inject, Schedule
 from ..sim.session import LINGER
 from ..sim.targeting import ArmedFault
 from ..sim.validation import first_scenario_problem
+from .bridge import ThreadedClient, TrioBridge
+from .client_threads import needs_threads
 from .clients import ClientRunner, LocalChannel
 from .control_messages import Setup
 from .host import RealClient, RealHostConfig
@@ -98,7 +101,7 @@ def run_for_real(
         raise FolderError(f"{folder} cannot be used: {error.strerror}") from None
     try:
         run = _RealRun(schedule, kind, folder.absolute(), reference, each, stop, judge=judge)
-        with resolving(run.addresses):  # the clients run in this process
+        with resolving(run.addresses), run.cleanup:  # the clients run in this process
             return trio.run(run.run)
     except BaseExceptionGroup as group:
         raise _first_error(group) from None
@@ -152,6 +155,7 @@ class _RealRun:
         self.waiting: dict[int, Inject] = {}
         self.numbers = count(1)
         self.busy = 0
+        self.cleanup = ExitStack()
         self.calmed: float | None = None
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
         names = [*self.scenario.hosts, *kind.client_names(), *self.scenario.outsiders, *self.scenario.spares]
@@ -214,8 +218,10 @@ class _RealRun:
     async def _clients(self) -> dict[str, ClientRunner]:
         desks = {}
         for name in self.kind.client_names():
-            client = RealClient(self._identity(name, 1), LocalChannel(name, self.world.diary))
+            identity, line = self._identity(name, 1), LocalChannel(name, self.world.diary)
+            client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if needs_threads(self.kind) else RealClient(identity, line)
             desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
+            self.cleanup.callback(desks[name].threads.close)
             await self.nursery.start(client.transport.run)
         return desks
 

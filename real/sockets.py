@@ -40,15 +40,46 @@ def addresses_for(names: Sequence[str]) -> dict[str, str]:
 @contextmanager
 def resolving(addresses: Mapping[str, str]) -> Iterator[None]:
     """Make host names resolve to their addresses inside the `with` block."""
-    real = stdlib.getaddrinfo
-    stdlib.getaddrinfo = _resolver(addresses)
+    replaced = _name_lookups(addresses)
+    before = [(owner, name, vars(owner).get(name)) for owner, name, _ in replaced]
+    for owner, name, replacement in replaced:
+        setattr(owner, name, replacement)
     try:
         yield
     finally:
-        stdlib.getaddrinfo = real
+        for owner, name, real in before:
+            if real is None:
+                delattr(owner, name)
+            else:
+                setattr(owner, name, real)
 
 
-def _resolver(addresses: Mapping[str, str]) -> Any:
+def _name_lookups(addresses: Mapping[Any, str]) -> list[tuple[Any, str, Any]]:
+    """Return an (owner, name, replacement) triple for each function that would ask the system's resolver about a host."""
+    by_name, by_address = stdlib.gethostbyname, stdlib.gethostbyaddr
+
+    def gethostbyaddr(host: str) -> Any:
+        address = addresses.get(host, host)
+        name = next((name for name, known in addresses.items() if known == address), None)
+        return by_address(host) if name is None else (name, [], [address])
+
+    def with_address(real: Callable[..., Any]) -> Callable[..., Any]:
+        def method(sock: stdlib.socket, *args: Any) -> Any:
+            if sock.family == stdlib.AF_INET and args and isinstance(args[-1], tuple) and args[-1] and args[-1][0] in addresses:
+                args = (*args[:-1], (addresses[args[-1][0]], *args[-1][1:]))
+            return real(sock, *args)
+
+        return method
+
+    return [
+        (stdlib, "getaddrinfo", _resolver(addresses)),
+        (stdlib, "gethostbyname", lambda host: addresses.get(host) or by_name(host)),
+        (stdlib, "gethostbyaddr", gethostbyaddr),
+        *((stdlib.socket, name, with_address(getattr(stdlib.socket, name))) for name in ("bind", "connect", "connect_ex", "sendto")),
+    ]
+
+
+def _resolver(addresses: Mapping[Any, str]) -> Any:
     real = stdlib.getaddrinfo
 
     def getaddrinfo(host: Any, port: Any, *args: Any, **kwargs: Any) -> Any:
@@ -64,7 +95,9 @@ def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], g
     replaced: dict[str, Any] = {"bind": _bind(own), **{method: _connect(method, own, addresses) for method in ("connect", "connect_ex")}}
     for method, replacement in replaced.items():
         setattr(stdlib.socket, method, replacement)
-    stdlib.getaddrinfo = _resolver({**addresses, "localhost": own})
+    # A server that names no address would also listen on the IPv6 wildcard, which all hosts share.
+    for owner, attribute, replacement in _name_lookups({**addresses, "localhost": own, None: own}):
+        setattr(owner, attribute, replacement)
     stdlib.gethostname = lambda: name
     names = {address: host for host, address in addresses.items()}
     if len(names) == len(addresses):  # partitions need distinct addresses to identify peers
@@ -77,6 +110,8 @@ def _bind(own: str) -> Callable[..., None]:
     def bind(sock: stdlib.socket, address: Any) -> None:
         if sock.family == stdlib.AF_INET and address[0] in _OWN:
             address = (own, *address[1:])
+        if sock.family == stdlib.AF_INET6 and address[0] in ("", "::"):
+            raise OSError(errno.EADDRNOTAVAIL, 'a host of a real run has only an IPv4 address; listen on "0.0.0.0"')
         real(sock, address)
 
     return bind

@@ -1,0 +1,89 @@
+"""Run a client's plain and asyncio operations in threads of the supervisor."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import threading
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from math import inf
+
+import trio
+
+from ..properties.history import INFO, OK, Outcome, Value
+from ..sim.operations import _EXPECTED, _classify, execute_without_trio
+from ..sim.scenario import OperationSpec, Scenario
+
+__all__ = ["ClientThreads", "needs_threads"]
+
+_Ended = tuple[Outcome, Value, str | None]
+
+_CLOSE_TIMEOUT = 2.0
+"""The seconds that a client's asyncio tasks get to end after the run."""
+
+
+def needs_threads(scenario: type[Scenario]) -> bool:
+    """Return True if the scenario's operations do not run on trio."""
+    return scenario.loop == "asyncio" or not all(inspect.iscoroutinefunction(spec.function) for spec in scenario.operations().values())
+
+
+class ClientThreads:
+    """The threads of one client.  One asyncio loop serves all its `async def` operations, so connection pools last."""
+
+    def __init__(self) -> None:
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._thread: threading.Thread | None = None
+
+    async def execute(self, scenario: Scenario, spec: OperationSpec, client: object, arguments: Mapping[str, Value]) -> _Ended:
+        """Run an operation, and return its outcome, result and error text.  A plain operation runs on after its timeout."""
+        future: Future[_Ended]
+        if inspect.iscoroutinefunction(spec.function):
+            future = asyncio.run_coroutine_threadsafe(execute_without_trio(scenario, spec, client, arguments), self._start_loop())
+            timeout = inf  # the loop applies the timeout
+        else:
+            future, timeout = Future(), spec.timeout
+            call = partial(spec.function, scenario, client, **arguments)
+            threading.Thread(target=_call_plain, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
+        done, token = trio.Event(), trio.lowlevel.current_trio_token()
+
+        def wake(_: object) -> None:
+            with suppress(trio.RunFinishedError):
+                token.run_sync_soon(done.set)
+
+        future.add_done_callback(wake)
+        with trio.move_on_after(timeout):
+            await done.wait()
+        return future.result() if future.done() else (INFO, None, "timed out")
+
+    def _start_loop(self) -> asyncio.AbstractEventLoop:
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            self._thread = threading.Thread(target=_run_loop, args=(self._loop,), name="killpoint client", daemon=True)
+            self._thread.start()
+        return self._loop
+
+    def close(self) -> None:
+        """Cancel the client's asyncio tasks and close its loop."""
+        if self._loop is not None and self._thread is not None:
+            self._loop.set_exception_handler(lambda _loop, _context: None)  # clients never get to close their sessions
+            with suppress(RuntimeError):  # the loop has ended already
+                self._loop.call_soon_threadsafe(self._loop.stop)
+            self._thread.join(_CLOSE_TIMEOUT)
+
+
+def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
+    with asyncio.Runner(loop_factory=lambda: loop):
+        asyncio.set_event_loop(loop)
+        loop.run_forever()
+
+
+def _call_plain(call: Callable[[], Value], future: Future[_Ended]) -> None:
+    try:
+        future.set_result((OK, call(), None))
+    except _EXPECTED as error:
+        future.set_result(_classify(error))
+    except BaseException as error:  # noqa: BLE001  # reported as a crash of the client
+        future.set_exception(error)
