@@ -11,6 +11,7 @@ from collections.abc import Mapping
 
 from ..properties.history import Value, render
 from ..sim.trace import TraceEvent
+from .http_labels import http_label
 
 __all__ = [
     "NAMELESS",
@@ -139,16 +140,21 @@ def _pairs(detail: Mapping[str, Value]) -> str:
     return " ".join(f"{key}={value_text(detail[key], 120)}" for key in keys)
 
 
+def _body(detail: Mapping[str, Value]) -> str:
+    label = http_label(detail.get("body"))
+    return value_text(detail.get("body"), 160) if label is None else clean(f"{label.text}  (ports {label.segment})")
+
+
 def _send(detail: Mapping[str, Value]) -> str:
-    return f"to {value_text(detail.get('to'))}  {value_text(detail.get('body'), 160)}"
+    return f"to {value_text(detail.get('to'))}  {_body(detail)}"
 
 
 def _deliver(detail: Mapping[str, Value]) -> str:
-    return f"from {value_text(detail.get('sender'))}  {value_text(detail.get('body'), 160)}"
+    return f"from {value_text(detail.get('sender'))}  {_body(detail)}"
 
 
 def _drop(detail: Mapping[str, Value]) -> str:
-    return f"from {value_text(detail.get('sender'))}  {value_text(detail.get('body'), 160)}: {value_text(detail.get('why'))}"
+    return f"from {value_text(detail.get('sender'))}  {_body(detail)}: {value_text(detail.get('why'))}"
 
 
 def _disk(detail: Mapping[str, Value]) -> str:

@@ -13,6 +13,7 @@ A body without a type name, such as a number, is labelled as the reply to the la
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from statistics import median
@@ -22,11 +23,13 @@ import msgspec
 from ..properties.history import Value
 from ..sim.net.network import LATENCY
 from ..sim.trace import TraceEvent
-from .formatting import NAMELESS, duration, message_name, value_text
+from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
+from .http_labels import http_label
 
 __all__ = ["Arrow", "arrows", "message_types"]
 
+_ID_IN_PATH = re.compile(r"/(?!v\d+(?:/|$))[^/]*\d[^/]*")
 _DEVIATIONS = 10
 """A flight is late if it exceeds the median of the run by this many median absolute deviations."""
 _SLOW = 20 * LATENCY
@@ -80,7 +83,8 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
         quiet = clients.isdisjoint(link) and heard.get(event.host, -1) < last
         routine = quiet and _repeats(before, body)
         previous[link] = place, body
-        name = message_name(body)
+        label = http_label(body)
+        name = message_name(body) if label is None else _http_type(label.text)
         if name in NAMELESS:
             name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name
         else:
@@ -90,6 +94,11 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             dropped = why or ("dropped" if end is not None and events[end].kind == "drop" else "")
             found.append(Arrow(place, end, event.host, to, name, routine, copy > 0, dropped, irregular.get(end, "")))
     return found
+
+
+def _http_type(label: str) -> str:
+    """Return the message type for an HTTP label.  Requests that differ only in their query or in ids share a type."""
+    return clean(_ID_IN_PATH.sub("/*", label.partition("?")[0]))
 
 
 def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, int]) -> dict[int | None, str]:

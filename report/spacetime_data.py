@@ -29,6 +29,7 @@ from ..sim.record import Record, Strike
 from ..sim.trace import TraceEvent
 from .formatting import call_text, clean, result_text, value_text
 from .hosts import LaneSpan, cuts, spans
+from .http_labels import http_label
 from .layout import DiagramLayout
 from .messages import Arrow, message_types
 from .text import action_text, strike_text
@@ -218,6 +219,8 @@ def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> 
     skipped: tuple[str, ...] = ("sender", "body", "sent") if caused and event.kind in ("deliver", "drop") else ()
     skipped += ("effect", "why") if strike is not None else ()
     detail = {clean(key, 60): _lines(key, value) for key, value in event.detail.items() if key not in skipped}
+    if "body" in detail and (label := http_label(event.detail["body"])) is not None:
+        detail |= {"body": clean(label.text), "segment": detail["body"]}
     if strike is not None:
         detail["what became of it"] = strike_text(strike)
     return {key: text for key, text in detail.items() if text not in ("", "None")}
