@@ -51,12 +51,13 @@ class SimThread:
         waiting_for: The lock, queue or thread that it is blocked on, if any.
         deadline: When its current wait times out, by the host's clock.
         interrupts: Signal handlers that it must run when it next wakes.
+        masked: Above 0 while it is inside C code, where Python runs no signal handlers.
         unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
     """
 
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
-        *("public", "spins", "ticket", "unwinds", "waiting_for"),
+        *("masked", "public", "spins", "ticket", "unwinds", "waiting_for"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -71,7 +72,7 @@ class SimThread:
         self.waiting_for: object = None
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
-        self.spins = self.unwinds = 0
+        self.spins = self.unwinds = self.masked = 0
 
     @property
     def name(self) -> str:
@@ -144,7 +145,12 @@ class SimThread:
             heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
         self.parked, self.deadline, self.spins = True, deadline, 0
         self.leave()
-        while self.interrupts:
+        if self.interrupts:
+            self.handle_signals()
+
+    def handle_signals(self) -> None:
+        """Run the pending signal handlers, unless they are masked."""
+        while self.interrupts and not self.masked:
             self.interrupts.pop(0)()
 
     def wait_for(self, ready: Callable[[], object], seconds: float | None, resource: object = None) -> bool:
