@@ -21,6 +21,7 @@ from urllib.parse import parse_qsl, quote
 
 from ..fs.process import files_of
 from ..interpose import threads
+from ..threaded.context import here
 from .native_vfs import HostVfs, calls
 
 if TYPE_CHECKING:
@@ -61,6 +62,8 @@ class _Guard:
             self._lock.acquire()
             self._holder = thread
         calls.depth += 1
+        if (simulated := here.thread) is not None:
+            simulated.masked += 1  # a signal handler that closed the connection would free memory that SQLite is using
         try:
             return function(*args, **kwargs)
         finally:
@@ -72,6 +75,10 @@ class _Guard:
                 self._holder = None
                 if self.vfs.files.alive:
                     self._lock.release()
+            if simulated is not None:
+                simulated.masked -= 1
+                if self.vfs.files.alive:
+                    simulated.handle_signals()
             if error is not None:
                 try:
                     raise error from None

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import _sqlite3
 import ctypes
+import posix
 import sqlite3
-from contextlib import closing
+import sys
+from contextlib import closing, suppress
 from ctypes import CFUNCTYPE, c_char_p, c_int, c_void_p
 from functools import cache
 
@@ -17,6 +19,10 @@ from ..interpose import current as running
 __all__ = ["Library", "Vfs", "load"]
 
 _VFS_METHODS = ("open", "delete", "access", "full_pathname", "dl_open", "dl_error", "dl_sym", "dl_close", "randomness", "sleep")
+_FUNCTIONS = {"vfs_find": 141, "vfs_register": 142, "randomness": 148}
+"""The needed functions, with their positions in `sqlite3_api_routines`.  SQLite only ever appends to that table."""
+_POINTER = ctypes.sizeof(c_void_p)
+_UNKNOWN_LAYOUT = "the structures of its SQLite have an unknown layout"
 
 
 class Vfs(ctypes.Structure):
@@ -51,7 +57,7 @@ class Library:
             raise LookupError("the default VFS of its SQLite is not `unix`")
         self.default = Vfs.from_address(address)
         if self.default.version < 2 or self.default.name != b"unix" or not self.default.randomness:
-            raise LookupError("the default VFS of its SQLite has an unknown layout")
+            raise LookupError(_UNKNOWN_LAYOUT)
         with closing(sqlite3.connect(":memory:")) as probe:
             self.always_uri = bool(probe.execute("select sqlite_compileoption_used('USE_URI')").fetchone()[0])
         self._seed = b""
@@ -83,9 +89,70 @@ def _find_functions() -> list[int]:
     """Return the addresses of `sqlite3_vfs_find`, `sqlite3_vfs_register` and `sqlite3_randomness`."""
     try:
         module = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
-        return [ctypes.cast(module[f"sqlite3_{name}"], c_void_p).value or 0 for name in ("vfs_find", "vfs_register", "randomness")]
+        return [ctypes.cast(module[f"sqlite3_{name}"], c_void_p).value or 0 for name in _FUNCTIONS]
     except (OSError, AttributeError):
-        raise LookupError("it hides the functions of its SQLite") from None
+        return _find_hidden_functions()
+
+
+def _find_hidden_functions() -> list[int]:
+    """Find the functions in a SQLite that exports no symbols, as when it is linked into Python.
+
+    SQLite passes a table of its functions to each extension that it loads.  It loads extensions through the connection's VFS, so
+    replacing three methods of that VFS for a moment makes a callback the extension.
+    """
+    tables: list[int] = []
+    entry = CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)(lambda _db, _error, table: tables.append(table) or 0)
+    loader = {
+        "dl_open": CFUNCTYPE(c_void_p, c_void_p, c_void_p)(lambda *_: 1),
+        "dl_sym": CFUNCTYPE(c_void_p, c_void_p, c_void_p, c_void_p)(lambda *_: ctypes.cast(entry, c_void_p).value),
+        "dl_close": CFUNCTYPE(None, c_void_p, c_void_p)(lambda *_: None),
+    }
+    with closing(sqlite3.connect(":memory:")) as probe:
+        if not hasattr(probe, "load_extension"):
+            raise LookupError("its SQLite neither exports its functions nor loads extensions")
+        vfs = _vfs_of(probe)
+        real = {name: getattr(vfs, name) for name in loader}
+        try:
+            for name, callback in loader.items():
+                setattr(vfs, name, ctypes.cast(callback, c_void_p))
+            with suppress(sqlite3.Error):
+                probe.enable_load_extension(True)
+                probe.load_extension("killpoint")
+            probe.close()  # this calls `dl_close`
+        finally:
+            for name, address in real.items():
+                setattr(vfs, name, address)
+    if not tables:
+        raise LookupError("its SQLite neither exports its functions nor loads extensions")
+    return [_read_pointer(tables[0] + index * _POINTER) for index in _FUNCTIONS.values()]
+
+
+def _vfs_of(connection: sqlite3.Connection) -> Vfs:
+    """Return the VFS of a connection.  A `Connection` starts with its `sqlite3*`, and that starts with its VFS.  Neither is documented."""
+    address = _read_pointer(_read_pointer(id(connection) + object.__basicsize__))
+    copy = Vfs.from_buffer_copy(_read(address, ctypes.sizeof(Vfs)))
+    name = _read(_read_pointer(address + Vfs.name.offset), len(b"unix\0"))
+    if name != b"unix\0" or copy.version not in (2, 3) or not (copy.dl_open and copy.dl_sym and copy.dl_close):
+        raise LookupError(_UNKNOWN_LAYOUT)
+    return Vfs.from_address(address)
+
+
+def _read_pointer(address: int) -> int:
+    return int.from_bytes(_read(address, _POINTER), sys.byteorder)
+
+
+def _read(address: int, size: int) -> bytes:
+    """Read memory through a pipe, so that a wrong address gives an error and not a segmentation fault."""
+    read_fd, write_fd = posix.pipe()
+    try:
+        if address and posix.write(write_fd, (ctypes.c_char * size).from_address(address)) == size:
+            return posix.read(read_fd, size)
+    except OSError:
+        pass
+    finally:
+        posix.close(read_fd)
+        posix.close(write_fd)
+    raise LookupError(_UNKNOWN_LAYOUT)
 
 
 @cache
