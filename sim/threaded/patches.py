@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import Any
 
+from ..kernel.socket import SimSocket
 from . import asyncio_api, locks, pipes, threading_api
 from .context import dispatch
 from .epoll import ThreadEpoll
@@ -31,9 +32,11 @@ _ABSENT = object()
 
 def _on_pipe(real: Callable[..., Any], simulated: Callable[..., Any], thread: SimThread, descriptor: Any, *args: Any, **kwargs: Any) -> Any:
     stack = thread.engine.machine.stack
-    number = descriptor.fileno() if isinstance(descriptor, pipes.PipeEnd) else descriptor
+    number = descriptor.fileno() if isinstance(descriptor, pipes.PipeEnd | SimSocket) else descriptor
     end = stack.sockets.get(number) if stack is not None and isinstance(number, int) else None
-    return simulated(end, number, *args) if isinstance(end, pipes.PipeEnd) else real(descriptor, *args, **kwargs)
+    if isinstance(end, pipes.PipeEnd) or (end is not None and simulated in pipes.SOCKET_FUNCTIONS):
+        return simulated(end, number, *args)
+    return real(descriptor, *args, **kwargs)
 
 
 def _list_replacements() -> Iterator[tuple[Any, str, object]]:

@@ -19,7 +19,7 @@ from ..kernel.waiting import SocketWaiters
 from .context import here
 from .thread import SimThread
 
-__all__ = ["DESCRIPTOR_FUNCTIONS", "FUNCTIONS", "PipeEnd"]
+__all__ = ["DESCRIPTOR_FUNCTIONS", "FUNCTIONS", "SOCKET_FUNCTIONS", "PipeEnd"]
 
 
 class PipeEnd:
@@ -175,7 +175,15 @@ def _pipe(thread: SimThread, flags: int = 0) -> tuple[int, int]:
     return reader.fileno(), writer.fileno()
 
 
-def _fcntl(end: PipeEnd, _number: int, command: int, argument: int = 0) -> int:
+def _set_blocking(end: Any, _number: int, flag: bool) -> None:
+    end.setblocking(flag)
+
+
+def _get_blocking(end: Any, _number: int) -> bool:
+    return bool(end.getblocking())
+
+
+def _fcntl(end: Any, _number: int, command: int, argument: int = 0) -> int:
     if command == fcntl.F_SETFL:
         end.setblocking(not argument & os.O_NONBLOCK)
     return os.O_NONBLOCK if command == fcntl.F_GETFL and not end.getblocking() else 0
@@ -193,9 +201,12 @@ DESCRIPTOR_FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (os, "write", lambda end, _number, data: end.send(data)),
     (os, "close", PipeEnd.close),
     (os, "dup", lambda end, _number: end.duplicate()),
-    (os, "set_blocking", lambda end, _number, flag: end.setblocking(flag)),
-    (os, "get_blocking", lambda end, _number: end.getblocking()),
+    (os, "set_blocking", _set_blocking),
+    (os, "get_blocking", _get_blocking),
     (os, "set_inheritable", PipeEnd.setsockopt),
     (fcntl, "fcntl", _fcntl),
 )
 """Functions that take a descriptor, as (module, name, function that takes the end and the descriptor first)."""
+
+SOCKET_FUNCTIONS = (_set_blocking, _get_blocking, _fcntl)
+"""The functions of `DESCRIPTOR_FUNCTIONS` that also apply to network sockets."""
