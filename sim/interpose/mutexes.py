@@ -25,7 +25,7 @@ from . import threads
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["REPLACED", "HostLock"]
+__all__ = ["REPLACED", "HostLock", "simple_queue"]
 
 
 class _Waiter:
@@ -135,7 +135,6 @@ def _for_both_engines(kind: Any, methods: dict[str, Callable[..., Any]]) -> Any:
 
 _EitherLock = _for_both_engines(HostLock, LOCK_METHODS)
 _EitherRLock = _for_both_engines(threading._PyRLock, RLOCK_METHODS)  # type: ignore[attr-defined]
-_RealQueue = queue.SimpleQueue
 
 
 def _lock(machine: Machine) -> Any:
@@ -152,10 +151,10 @@ def _recursive(_machine: Machine, *_: Any) -> Any:
     return _EitherRLock() if here.thread.engine.may_be_trio else RLock()
 
 
-def _simple_queue(_machine: Machine) -> Any:
+def simple_queue(_machine: Machine, real: type) -> Any:
     """Return a `SimpleQueue` for the calling host.  The pure-Python one is built on `_lock`."""
     if here.thread is not None and not here.thread.engine.may_be_trio:
-        return _RealQueue()
+        return real()
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
 
 
@@ -163,6 +162,5 @@ REPLACED = (
     (threading, "_allocate_lock", _lock),
     (threading, "Lock", _lock),
     (threading, "RLock", _recursive),
-    (queue, "SimpleQueue", _simple_queue),
 )
 """The replaced factories, as (module, name, replacement)."""

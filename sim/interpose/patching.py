@@ -10,6 +10,7 @@ import logging
 import mmap
 import os
 import platform
+import queue
 import random
 import select
 import socket
@@ -153,6 +154,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *((random, name, _dispatch(getattr(random, name), _host_random_function(name))) for name in randomness.FUNCTIONS),
     *((module, "open", _dispatch_with_real(open, files.open_file)) for module in (builtins, io)),
     (io, "FileIO", _dispatch_class(io.FileIO, files.open_raw, files.HostFile)),
+    (queue, "SimpleQueue", _dispatch_class(queue.SimpleQueue, mutexes.simple_queue, queue._PySimpleQueue)),  # type: ignore[attr-defined]
     (mmap, "mmap", _dispatch_class(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
     *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
     *foreign.REPLACED,

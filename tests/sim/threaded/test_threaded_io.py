@@ -1,7 +1,9 @@
 """Blocking sockets, pipes and TLS work in simulated threads, also underneath libraries."""
 
 import asyncio
+import fcntl
 import os
+import queue
 import select
 import socket
 import ssl
@@ -23,6 +25,26 @@ def test_select_waits_for_a_pipe_and_sees_its_end(simulate):
         host.observe(at=round(host.world.now), data=(os.read(reader, 9), os.read(reader, 9)))
 
     assert simulate(main).machines["n1"].observed == {"at": 2, "data": (b"wake", b"")}
+
+
+def test_fcntl_makes_a_socket_non_blocking(simulate):
+    def main(host):
+        with socket.create_server(("", 80)) as listener:
+            fcntl.fcntl(listener.fileno(), fcntl.F_SETFL, fcntl.fcntl(listener, fcntl.F_GETFL) | os.O_NONBLOCK)
+            with pytest.raises(BlockingIOError):
+                listener.accept()
+            host.observe(blocking=os.get_blocking(listener.fileno()))
+
+    assert simulate(main).machines["n1"].observed == {"blocking": False}
+
+
+def test_simple_queue_is_a_class_for_modules_imported_during_a_run(simulate):
+    def main(host):
+        fifo = queue.SimpleQueue[int]()
+        threading.Timer(1, fifo.put, (7,)).start()
+        host.observe(item=fifo.get(), instance=isinstance(fifo, queue.SimpleQueue))
+
+    assert simulate(main).machines["n1"].observed == {"item": 7, "instance": True}
 
 
 def test_two_threads_read_one_socket_file_in_turn(simulate):
