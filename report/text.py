@@ -15,7 +15,7 @@ from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
-from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
+from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise
 from ..sim.trace import TraceEvent
 from .formatting import clean, detail_text, duration, event_text, format_action_time, format_count, idle_text, instant, seconds, value_text
 from .hosts import TracedHostState, states_at
@@ -121,8 +121,8 @@ def schedule_lines(
         what = action_text(action, at_length=True, cut_short=place in short)
         rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    messages = [override for override in schedule.overrides if isinstance(override, MessageNoise)]
-    rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in messages]
+    timed = [override for override in schedule.overrides if isinstance(override, MessageNoise | PreemptNoise)]
+    rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
     rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
     return indent_lines(columns([row for _, row in rows]))
@@ -201,6 +201,8 @@ def override_text(override: Override) -> str:
         deeds = ["drop"] if override.drop else [f"delay by {duration(override.delay)}"] if override.delay else []
         deeds += [f"duplicate after {duration(override.duplicate)}"] if override.duplicate is not None else []
         return f"{' and '.join(deeds) or 'no noise for'} {override.sender} -> {override.to}{which}"
+    if isinstance(override, PreemptNoise):
+        return clean(f"preempt {override.host} for {duration(override.seconds)} before {override.file}:{override.line}", 200)
     if isinstance(override, DiskNoise):
         return f"a disk operation of {override.host} takes {duration(override.latency)}"
     return f"{override.host} runs some tasks in another order"

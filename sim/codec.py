@@ -35,7 +35,7 @@ from ..properties.history import Value
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
-from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule, TaskNoise
+from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise
 from .schedule_validation import find_unknown_names
 
 if TYPE_CHECKING:
@@ -369,7 +369,7 @@ class _Decoder:
         overrides: list[Override] = []
         for place, item in enumerate(self._field(document, "overrides", list, [])):
             try:
-                override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise)
+                override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise | PreemptNoise)
                 overrides.append(_check_override(override))
             except (msgspec.ValidationError, ValueError) as error:
                 raise self.fail(f"override {place}: {error}", "overrides", place) from None
@@ -387,6 +387,8 @@ def _check_override(override: Override) -> Override:
                 raise ValueError(f"{str(override.order)[:60]} is not an order of {len(override.order)} tasks: list each position once")
         case DiskNoise():
             seconds = (override.latency,)
+        case PreemptNoise():
+            seconds = (override.seconds,)
     for number in seconds:
         if not 0 <= number < 1e9:
             raise ValueError(f"{number} s is not a valid delay: it must be at least 0 and below 1e9")

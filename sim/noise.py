@@ -14,13 +14,14 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
+from dataclasses import dataclass
 from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .schedule import DiskNoise, MessageNoise, Noise, Override, TaskNoise
+from .schedule import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise
 
-__all__ = ["Fate", "NoiseSource", "keyed_bytes", "keyed_integer"]
+__all__ = ["Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
 _CALM = (0.0, False, None)
 Fate: TypeAlias = tuple[float, bool, float | None]
@@ -30,6 +31,11 @@ _WORDS = struct.Struct("<4Q")
 _UNIT = 2.0**-64
 _LEAST = 2.0**-54
 """The smallest argument passed to `log`.  It is needed because the largest draw rounds to 1."""
+
+_LONGEST_PREEMPTION = 0.05
+"""In seconds.  A busy machine keeps a runnable thread waiting about this long."""
+_MAX_HITS = 32
+"""How many hits on one line at one instant can be preempted at random.  Later rounds of a loop are not worth a hash."""
 
 
 def keyed_bytes(seed: int, *name: object, size: int = 32) -> bytes:
@@ -43,13 +49,25 @@ def keyed_integer(seed: int, *name: object) -> int:
     return int.from_bytes(keyed_bytes(seed, *name, size=8), "little")
 
 
+@dataclass(eq=False)
+class ForcedPreemption:
+    """An active `Preemption` fault on one host.  `seen` counts the hits on its line."""
+
+    host: str
+    file: str
+    line: int
+    seconds: float
+    hit: int
+    seen: int = 0
+
+
 class NoiseSource:
     """The source of all noise decisions of one run.
 
     `amount` holds the noise levels.  If `keep` is true, `kept` collects every non-default decision as an override.
     """
 
-    __slots__ = ("_disk", "_key", "_links", "_messages", "_tasks", "amount", "keep", "kept", "quiet")
+    __slots__ = ("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "amount", "forced", "keep", "kept", "preempts", "quiet")
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
         self._key = seed.to_bytes(16, "little", signed=True)
@@ -58,6 +76,7 @@ class NoiseSource:
         self._messages: dict[tuple[object, ...], MessageNoise] = {}
         self._tasks: dict[tuple[object, ...], TaskNoise] = {}
         self._disk: dict[tuple[object, ...], DiskNoise] = {}
+        self._preemptions: dict[tuple[object, ...], PreemptNoise] = {}
         for override in overrides:
             match override:
                 case MessageNoise():
@@ -66,6 +85,11 @@ class NoiseSource:
                     self._tasks[override.key] = override
                 case DiskNoise():
                     self._disk[override.key] = override
+                case PreemptNoise():
+                    self._preemptions[override.key] = override
+        self.forced: list[ForcedPreemption] = []
+        self.preempts = bool(noise.tasks or self._preemptions)
+        """False if no thread can be preempted, so lines need not be traced."""
         self.keep = keep
         self.kept: list[Override] = []
         self.quiet = not noise and not self._messages
@@ -75,6 +99,12 @@ class NoiseSource:
         """Turn noise off for the rest of the run.  Overrides still apply."""
         self.amount = Noise()
         self.quiet = not self._messages
+        self.preempts = bool(self._preemptions)
+
+    def force(self, preemption: ForcedPreemption) -> None:
+        """Preempt threads at a line until the entry is removed from `forced`."""
+        self.forced.append(preemption)
+        self.preempts = True
 
     def _draw(self, name: str) -> tuple[float, float, float, float]:
         """Return four numbers in [0, 1)."""
@@ -138,6 +168,30 @@ class NoiseSource:
         if self.keep:
             self.kept.append(TaskNoise(host, incarnation, batch, choice))
         return choice
+
+    def preemption(self, host: str, incarnation: int, time: float, file: str, line: int, ordinal: int, streak: int) -> PreemptNoise | None:
+        """Decide whether a thread is preempted before a line.  The caller keeps the decision if it can act on it.
+
+        `streak` is the number of times that the thread was preempted since it last waited by itself.  The probability falls with it and
+        with `ordinal`, so that a long computation does not use up the timeouts.  A decision that comes from a fault has the time -1.
+        """
+        seconds = None
+        for forced in self.forced:
+            if forced.line == line and forced.file == file and forced.host == host:
+                forced.seen += 1
+                if forced.hit in (0, forced.seen):
+                    seconds = forced.seconds
+        if seconds is not None:
+            return PreemptNoise(host, incarnation, -1.0, file, line, ordinal, seconds)
+        if self._preemptions and (override := self._preemptions.get(("preempt", host, incarnation, time, file, line, ordinal))):
+            return override
+        if not self.amount.tasks or ordinal >= _MAX_HITS:
+            return None
+        whether, short, length, _ = self._draw(f"p|{host}|{incarnation}|{time!r}|{file}|{line}|{ordinal}")
+        if whether * (1 + ordinal) * (1 + streak) ** 2 >= self.amount.tasks:
+            return None
+        seconds = _LONGEST_PREEMPTION * (0.001**length if short < 0.3 else length)
+        return PreemptNoise(host, incarnation, time, file, line, ordinal, round(seconds, 6))
 
     def disk(self, host: str, ordinal: int) -> float:
         """Return the latency of one disk operation, in seconds."""

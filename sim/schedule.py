@@ -18,6 +18,7 @@ from .fault import Fault
 from .fs.models import POSIX
 
 __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
+__all__ += ["PreemptNoise"]
 
 
 class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -28,7 +29,8 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         loss: The probability that a message is lost.
         duplicate: The probability that a message is delivered twice.
         reorder: The probability that a message is delayed behind later ones.
-        tasks: The probability that a host's runnable tasks are shuffled instead of running in FIFO order.
+        tasks: The probability that a host's runnable tasks are shuffled instead of running in FIFO order.  It also sets how often
+            threads are preempted.
         disk: The mean latency of a disk operation, in milliseconds.
     """
 
@@ -96,7 +98,24 @@ class DiskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="disk", forb
         return ("disk", self.host, self.ordinal)
 
 
-Override = MessageNoise | TaskNoise | DiskNoise
+class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt", forbid_unknown_fields=True):
+    """A thread is suspended for `seconds` before it executes a line.  `ordinal` counts the host's hits on that line at that `time`."""
+
+    host: str
+    incarnation: int
+    time: float
+    file: str
+    line: int
+    ordinal: int
+    seconds: float
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """The identity of the decision."""
+        return ("preempt", self.host, self.incarnation, self.time, self.file, self.line, self.ordinal)
+
+
+Override = MessageNoise | TaskNoise | DiskNoise | PreemptNoise
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from .fault import ANY
 from .faults.scripted import Split
-from .schedule import Action, Call, DiskNoise, MessageNoise, Override, Schedule, TaskNoise
+from .schedule import Action, Call, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise
 
 if TYPE_CHECKING:
     from .scenario import Scenario
@@ -77,7 +77,7 @@ def _hosts_of(override: Override) -> tuple[str, ...]:
     match override:
         case MessageNoise():
             return (override.sender, override.to)
-        case TaskNoise() | DiskNoise():
+        case TaskNoise() | DiskNoise() | PreemptNoise():
             return (override.host,)
 
 

@@ -31,8 +31,9 @@ from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.net.network import LATENCY
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, Schedule
+from ...sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule
 from ..calibration import InjectionPoint
+from .preemptions import faults_for_preemption
 from .simplify import move_action, time_of
 
 __all__ = [
@@ -105,6 +106,8 @@ def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]
 
 def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario]) -> Iterator[Inject]:
     """Yield faults that may replace one noise decision.  Pauses and kills are used only if the scenario allows them."""
+    if isinstance(decision, PreemptNoise):
+        yield from faults_for_preemption(decision)
     if isinstance(decision, DiskNoise):
         for start in dict.fromkeys([0.0, *(action.at for action in reversed(schedule.actions))]):
             yield Inject(start, SlowDisk(target=decision.host, seconds=_rounded(decision.latency)))

@@ -55,6 +55,7 @@ from .evolve import Population
 from .idle_actions import without_idle
 from .ordering import READABLE, has_noise, load, size
 from .outages import one_call_each, outage
+from .preemptions import preempt_one_line
 from .resample import (
     CROSSED,
     Clues,
@@ -383,6 +384,8 @@ class Shrinker(CandidateRunner):
         for sort in Noise.__struct_fields__:
             if getattr(self._now.noise, sort):
                 self._try(self._now.replace(noise=msgspec.structs.replace(self._now.noise, **{sort: 0.0})))
+        if self._now.noise and (candidates := list(preempt_one_line(self._kept))) and not any(map(self._try, candidates)):
+            self._noise_to_overrides()  # the failure needs several lines, or one particular hit
 
     def _delete_idle(self) -> None:
         """Delete the actions that had no effect, including those after the violation."""

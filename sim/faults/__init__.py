@@ -64,6 +64,7 @@ from .packet import (
 )
 from .partition import Flap, Partition, Swizzle, flaps, partitions, shapes, swizzles
 from .pause import Pause, pauses
+from .preemption import Preemption
 from .process import (
     DiskLoss,
     DiskSwap,
@@ -88,7 +89,7 @@ __all__ += ["DiskLoss", "DiskSwap", "Flap", "MemoryLimit", "OutOfMemory", "SlowC
 __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_shortages", "shapes", "slow_cpus", "swizzles"]
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
-__all__ += ["Cancellation", "Heal", "NoticeTheft", "Restart", "Resume", "Split", "cancellations"]
+__all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Resume", "Split", "cancellations"]
 
 
 def every(cast: Cast) -> FaultMix:
