@@ -196,6 +196,7 @@ class Scenario:
         calm: The virtual seconds between the end of the faults and the final operations.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
+        preemption: Whether the threads of a host are preempted between the lines of your own files.  The default is True.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.
@@ -222,6 +223,7 @@ class Scenario:
     calm: ClassVar[float] = 3.0
     persistence: ClassVar[str] = POSIX
     loop: ClassVar[str] = "trio"
+    preemption: ClassVar[bool] = True
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0

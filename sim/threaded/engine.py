@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from _thread import get_ident
 from collections import deque
 from collections.abc import Awaitable, Callable
@@ -17,6 +18,7 @@ from weakref import WeakValueDictionary
 from ..frames import is_program
 from ..runtime.trio_driver import LivelockError, close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
+from .preemption import Preemptor
 from .thread import SimThread
 
 if TYPE_CHECKING:
@@ -67,6 +69,7 @@ class ThreadEngine:
         self._error: BaseException | None = None
         self._carrier = choose_carrier()
         self._os_thread = 0
+        self._preemptor: Preemptor | None = None
         self.main = self.spawn(partial(self._run_main, program, loop))
 
     def now(self) -> float:
@@ -163,10 +166,18 @@ class ThreadEngine:
         if carrier is None:
             carrier = thread.carrier = self._carrier(thread.run)
         self.current = thread
-        carrier.enter()
+        if self.world.noise.preempts and len(self.threads) > 1 and self._may_preempt():
+            self._preemptor = self._preemptor or Preemptor(self)
+            self._preemptor.enter(thread)
+        else:
+            carrier.enter()
         self.current = None
         if thread.done:
             self._forget(thread)
+
+    def _may_preempt(self) -> bool:
+        """Return False during teardown, for a scenario that opts out, and for clients, whose operations share the scenario object."""
+        return not self.poisoned and self.machine.role != "client" and getattr(self.world.scenario, "preemption", True)
 
     def _forget(self, thread: SimThread) -> None:
         del self.threads[thread]
@@ -215,6 +226,10 @@ class ThreadEngine:
     def bury(self) -> None:
         """Unwind every thread and close every task.  This runs their cleanup code, so the caller must first fence the host."""
         self.poisoned = True
+        if self._preemptor is not None:
+            self._preemptor.close()
+            self._preemptor = None
+        tracer = sys.gettrace()
         reachable = self._carrier is not GreenletCarrier or self._os_thread == get_ident()
         while self.threads:
             thread = next(reversed(self.threads))
@@ -225,6 +240,8 @@ class ThreadEngine:
                 if thread.carrier is not None:
                     _abandoned.append(thread.carrier)
                 self._forget(thread)
+        if sys.gettrace() is not tracer:  # on Python 3.11, unwinding a preempted thread raises inside the trace function
+            sys.settrace(tracer)
         for task in list(self.asyncio_tasks.values()):
             # A task's finalizer is written in C, so the finalizer tracker does not know it.  It would log during a later run.
             task._log_destroy_pending = task._log_traceback = False  # type: ignore[attr-defined]

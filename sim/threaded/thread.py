@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from ..kernel.waiting import SocketWaiters
     from .carriers import Carrier
     from .engine import ThreadEngine
+    from .line_events import LineEvents
 
 __all__ = ["EndedError", "SimThread", "Watch"]
 
@@ -52,12 +53,14 @@ class SimThread:
         deadline: When its current wait times out, by the host's clock.
         interrupts: Signal handlers that it must run when it next wakes.
         masked: Above 0 while it is inside C code, where Python runs no signal handlers.
+        lines: The source of line events, while the thread runs and can be preempted.
+        preempted: How often it was preempted since it last waited by itself.
         unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
     """
 
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
-        *("masked", "public", "spins", "ticket", "unwinds", "waiting_for"),
+        *("lines", "masked", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -72,7 +75,8 @@ class SimThread:
         self.waiting_for: object = None
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
-        self.spins = self.unwinds = self.masked = 0
+        self.spins = self.unwinds = self.masked = self.preempted = 0
+        self.lines: LineEvents | None = None
 
     @property
     def name(self) -> str:
@@ -96,6 +100,8 @@ class SimThread:
         try:
             call, self.call = self.call, None
             assert call is not None
+            if self.lines is not None:
+                self.lines.attach()
             call()
         except SystemExit as error:
             if self is self.engine.main:
@@ -104,6 +110,8 @@ class SimThread:
             self.engine.exit(error)
         finally:
             call = None
+            if self.lines is not None:
+                self.lines.detach()
             self.done, here.thread = True, None
 
     def wake(self, _value: object = None) -> None:
@@ -123,7 +131,11 @@ class SimThread:
         """
         assert self.carrier is not None
         if not self.unwinds or self.unwinds > _MAX_UNWINDS:
+            if self.lines is not None:
+                self.lines.detach()
             self.carrier.leave()
+            if self.lines is not None:
+                self.lines.attach()
         if self.unwinds:
             self.unwinds += 1
             raise EndedError
@@ -143,7 +155,7 @@ class SimThread:
             engine = self.engine
             engine.timer_count += 1
             heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
-        self.parked, self.deadline, self.spins = True, deadline, 0
+        self.parked, self.deadline, self.spins, self.preempted = True, deadline, 0, 0
         self.leave()
         if self.interrupts:
             self.handle_signals()
