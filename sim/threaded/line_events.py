@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from pathlib import Path
 from types import CodeType, FrameType
@@ -80,6 +80,14 @@ class _Monitor:
             monitoring.set_events(tool, monitoring.events.LINE)
         _Monitor.users += 1
 
+    def include(self, frames: Iterable[FrameType]) -> None:
+        """Instrument the code of suspended frames.  Python does that by itself only for frames of OS threads, not of greenlets."""
+        monitoring: Any = vars(sys)["monitoring"]
+        for frame in frames:
+            if own_file_name(frame.f_code.co_filename):
+                monitoring.set_local_events(_Monitor.tool, frame.f_code, monitoring.events.LINE)
+                monitoring.set_local_events(_Monitor.tool, frame.f_code, 0)
+
     def attach(self) -> None:
         """Do nothing, because the tool sees all threads."""
 
@@ -112,6 +120,9 @@ class _Tracer:
         self.on_line = on_line
         self.other: Any = None
         self._attached = self._warned = self.raised = False
+
+    def include(self, frames: Iterable[FrameType]) -> None:
+        """Do nothing, because `attach` finds the frames."""
 
     def attach(self) -> None:
         """Start tracing the calling thread, including the frames that are already on its stack."""

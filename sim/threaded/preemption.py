@@ -28,6 +28,7 @@ class Preemptor:
     def __init__(self, engine: ThreadEngine) -> None:
         self._host, self._incarnation = engine.machine.name, engine.machine.incarnation
         self._lines = LineEvents(self._on_line)
+        self._lines.include(frame for thread in engine.threads for frame in thread.frames())
         self._time = -1.0
         self._hits: dict[tuple[str, int], int] = {}  # at `_time`
 

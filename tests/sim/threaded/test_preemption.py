@@ -42,7 +42,7 @@ def counter(make_lock):
         threading.Event().wait()
 
     class Counter(Scenario):
-        hosts = {"srv": main}  # noqa: RUF012
+        hosts = {"srv": main}
 
         @operation()
         def idle(self, client):
@@ -135,7 +135,7 @@ def test_a_debugger_that_takes_over_on_python_3_11_causes_a_warning(capfd):
         threading.Event().wait()
 
     class Debugged(Racy):
-        hosts = {"srv": main}  # noqa: RUF012
+        hosts = {"srv": main}
 
     before = sys.gettrace()
     run(NOISY[0], Debugged)
