@@ -1,0 +1,246 @@
+"""Find cycles of threads or asyncio tasks that wait for each other, and report them as a crash of the kind `Deadlock`.
+
+A waiter points to the holder of its lock, or to the thread or task that it joins.  Waits with a timeout are left out.
+
+A cycle is certain if only the holders can release its locks.  That is so for an `RLock`, and for a `Lock` that a `with` statement holds.
+Such a cycle of threads is reported when it closes.  A `Lock` taken with `acquire()` may be a signal that a third thread releases, as inside
+`Condition`, and a task may be cancelled.  Those cycles are reported only if they still exist at the end of the run, and only if the holder
+uses the lock as a mutex: a function on its stack calls `release`.
+
+Cost: the length of the chain of holders for each blocking wait, and a look at all threads and tasks at the end of a run.
+"""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import dis
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from math import inf
+from types import FrameType
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ..frames import await_chain, is_program
+from .context import here
+
+if TYPE_CHECKING:
+    from .engine import ThreadEngine
+    from .thread import SimThread
+
+__all__ = ["ASYNCIO_LOCK_METHODS", "check_at_end", "check_new_wait"]
+
+_FRAMES = 8
+"""The number of frames shown for each waiter."""
+
+_acquire = asyncio.Lock.acquire
+
+
+class _Wait(NamedTuple):
+    """`waiter` cannot go on before `blocker` does.  `lock` is None for a join.  `frames` is the waiter's stack, the outermost first."""
+
+    waiter: Any
+    blocker: Any
+    lock: object
+    frames: Sequence[FrameType]
+
+
+def check_new_wait(thread: SimThread) -> None:
+    """Report a deadlock if the calling thread, which is about to wait without a timeout, closes a certain cycle."""
+    cycle, blocker = [thread], _certain_blocker(thread)
+    while blocker is not None and blocker not in cycle and blocker.parked and blocker.deadline == inf:
+        cycle.append(blocker)
+        blocker = _certain_blocker(blocker)
+    if blocker is thread and not thread.engine.poisoned:
+        own: list[FrameType] = [sys._getframe()]
+        while own[-1].f_back is not None:
+            own.append(own[-1].f_back)
+        waits = [_thread_wait(each, own[::-1] if each is thread else each.frames()) for each in cycle]
+        _report(thread.engine, [wait for wait in waits if wait is not None])
+
+
+def check_at_end(engine: ThreadEngine) -> None:
+    """Report a cycle of threads or tasks that has outlasted the run."""
+    threads = {thread: list(_lasting_thread_waits(thread)) for thread in engine.threads if thread.parked and thread.deadline == inf}
+    tasks = {task: list(_task_waits(task)) for task in list(engine.asyncio_tasks.values()) if not task.done()}
+    if _find_cycle(tasks):
+        for task in _tasks_with_timeouts(list(tasks)):
+            tasks.pop(task, None)
+    cycle = _find_cycle(threads) or _find_cycle(tasks)
+    if cycle:
+        _report(engine, cycle)
+
+
+def _find_cycle(waits: dict[Any, list[_Wait]]) -> list[_Wait]:
+    """Return one cycle, or an empty list.  Waiters that lead to no cycle are peeled off first."""
+    while True:
+        left = {waiter: kept for waiter, edges in waits.items() if (kept := [wait for wait in edges if wait.blocker in waits])}
+        if len(left) == len(waits):
+            break
+        waits = left
+    path: dict[Any, _Wait] = {}
+    waiter = next(iter(left), None)
+    while waiter is not None and waiter not in path:
+        path[waiter] = left[waiter][0]
+        waiter = path[waiter].blocker
+    return list(path.values())[list(path).index(waiter) :] if path else []
+
+
+def _calls_release(frames: Iterable[FrameType]) -> bool:
+    """Return True if one of the functions calls a method `release`.  Passing `lock.release` to another thread does not count."""
+    steps = (step for frame in frames if is_program(frame.f_code.co_filename) for step in dis.get_instructions(frame.f_code))
+    return any(step.argval == "release" and (step.opname == "LOAD_METHOD" or "self" in step.argrepr) for step in steps)
+
+
+# -- threads ----------------------------------------------------------------------------------------
+
+
+def _blocker(thread: SimThread) -> SimThread | None:
+    """Return the thread that `thread` joins, or the holder of the lock that it waits for."""
+    resource = thread.waiting_for
+    if isinstance(resource, type(thread)):
+        return resource
+    hold = thread.engine.held.get(resource)
+    return hold.owner if hold is not None and thread in (hold.waiters or ()) else None
+
+
+def _certain_blocker(thread: SimThread) -> SimThread | None:
+    blocker = _blocker(thread)
+    if blocker is not None and isinstance(thread.waiting_for, _thread.LockType):
+        # In `with lock: lock.acquire()` a thread can wait for another one's release.  A second `with` cannot be meant that way.
+        scoped = thread.engine.held[thread.waiting_for].scoped
+        return blocker if scoped and (blocker is not thread or thread.entering) else None
+    return blocker
+
+
+def _thread_wait(thread: SimThread, frames: Sequence[FrameType]) -> _Wait | None:
+    blocker = _blocker(thread)
+    return None if blocker is None else _Wait(thread, blocker, None if blocker is thread.waiting_for else thread.waiting_for, frames)
+
+
+def _lasting_thread_waits(thread: SimThread) -> Iterator[_Wait]:
+    wait = _thread_wait(thread, thread.frames())
+    if wait is None:
+        return
+    if not isinstance(wait.lock, _thread.LockType) or thread.engine.held[wait.lock].scoped:
+        yield wait
+    elif wait.blocker is not thread:
+        if _calls_release(wait.blocker.frames()) or _nothing_can_run(thread.engine):
+            yield wait
+    elif not any(frame.f_code is threading.Condition.wait.__code__ for frame in wait.frames) and _nothing_can_run(thread.engine):
+        yield wait
+
+
+def _nothing_can_run(engine: ThreadEngine) -> bool:
+    """Return True if all threads wait for ever for locks, queues or each other, and no signal handler can release a lock."""
+    signals = engine.machine.signals
+    handled = signals is not None and any(hasattr(each, "__code__") for each in signals.handlers.values())
+    return not handled and all(each.parked and each.deadline == inf and each.waiting_for is not None for each in engine.threads)
+
+
+# -- asyncio ----------------------------------------------------------------------------------------
+
+
+async def _acquire_and_record(lock: Any) -> bool:
+    await _acquire(lock)
+    if here.thread is not None and (task := asyncio.current_task()) is not None:
+        lock._killpoint_holder, lock._killpoint_scoped = weakref.ref(task), False
+    return True
+
+
+async def _enter_and_record(lock: Any) -> None:
+    await lock.acquire()
+    lock._killpoint_scoped = True
+
+
+ASYNCIO_LOCK_METHODS: dict[str, Callable[..., Any]] = {"acquire": _acquire_and_record, "__aenter__": _enter_and_record}
+"""Replacements for methods of `asyncio.Lock`, which does not know its holder."""
+
+
+def _task_frames(task: asyncio.Task[Any]) -> list[FrameType]:
+    return [frame for each in await_chain(task.get_coro()) if (frame := getattr(each, "cr_frame", None)) is not None]
+
+
+def _awaited_tasks(task: Any) -> list[Any]:
+    """Return the unfinished tasks that a task awaits directly, through `gather`, or at the end of a `TaskGroup`."""
+    future = task._fut_waiter
+    awaited = list(getattr(future, "_children", [future]))
+    frames = _task_frames(task)
+    if frames and frames[-1].f_code.co_qualname.startswith("TaskGroup."):
+        awaited += frames[-1].f_locals["self"]._tasks
+    return [each for each in awaited if hasattr(each, "get_coro") and not each.done()]
+
+
+def _task_waits(task: Any) -> Iterator[_Wait]:
+    if task._fut_waiter is None or task._fut_waiter.done():
+        return
+    frames = _task_frames(task)
+    if not frames or frames[-1].f_code is not _acquire.__code__:
+        yield from (_Wait(task, other, None, frames) for other in _awaited_tasks(task))
+        return
+    lock = frames[-1].f_locals["self"]
+    holder = lock._killpoint_holder() if lock.locked() and hasattr(lock, "_killpoint_holder") else None
+    if holder is not None and (lock._killpoint_scoped or (holder is not task and _calls_release(_task_frames(holder)))):
+        yield _Wait(task, holder, lock, frames)
+
+
+def _tasks_with_timeouts(tasks: Sequence[Any]) -> list[Any]:
+    """Return the tasks that a pending timer will cancel or wake, and the tasks that those await."""
+    found: list[Any] = []
+    for loop in dict.fromkeys(task.get_loop() for task in tasks):
+        for timer in getattr(loop, "_scheduled", ()):
+            owner = getattr(timer._callback, "__self__", None)  # a task, an `asyncio.Timeout`, or a cancel scope of anyio
+            found += [owner, getattr(owner, "_task", None), getattr(owner, "_host_task", None)]
+            for task in tasks:  # on Python 3.11, `wait_for` runs its argument in a task of its own
+                if timer._args and timer._args[0] is task._fut_waiter:
+                    found += [frame.f_locals["fut"] for frame in _task_frames(task) if frame.f_code is asyncio.wait_for.__code__]
+    found = [each for each in found if hasattr(each, "get_coro")]
+    for task in found:
+        found += [each for each in _awaited_tasks(task) if each not in found]
+    return found
+
+
+# -- the report -------------------------------------------------------------------------------------
+
+
+def _report(engine: ThreadEngine, cycle: Sequence[_Wait]) -> None:
+    """Record a crash whose message has a line for each wait, followed by the waiter's stack."""
+    if engine.deadlocked:
+        return
+    engine.deadlocked = True
+    lines = []
+    for wait in cycle:
+        blocker = "itself" if wait.blocker is wait.waiter else _name_waiter(wait.blocker)
+        reason = f"{blocker} to end" if wait.lock is None else f"{_name_lock(wait)}, held by {blocker}"
+        lines.append(f"{_name_waiter(wait.waiter)} waits for {reason}")
+        own = [frame for frame in reversed(wait.frames) if is_program(frame.f_code.co_filename)]
+        lines += [f"    at {frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}" for frame in own[:_FRAMES]]
+    engine.world.crash(engine.machine, "Deadlock", "\n".join(lines), "", ())
+
+
+def _name_waiter(waiter: Any) -> str:
+    return f"task {waiter.get_name()}" if hasattr(waiter, "get_coro") else f"thread {waiter.name}"
+
+
+def _name_lock(wait: _Wait) -> str:
+    """Return the type of a lock, with the name under which the waiter's code knows it."""
+    kind = "asyncio.Lock" if isinstance(wait.lock, asyncio.Lock) else "Lock" if isinstance(wait.lock, _thread.LockType) else "RLock"
+    for frame in reversed(wait.frames):
+        if is_program(frame.f_code.co_filename):
+            used = frame.f_code.co_names
+            variables = {name: frame.f_globals[name] for name in used if name in frame.f_globals} | dict(frame.f_locals)
+            attributes = {f"{name}.{field}": _attributes(value).get(field) for name, value in variables.items() for field in used}
+            for name, value in (variables | attributes).items():
+                if value is wait.lock:
+                    return f"{kind} `{name}`"
+    return f"an unnamed {kind}"
+
+
+def _attributes(value: object) -> Any:
+    """Return the instance attributes of an object without calling its `__getattr__`."""
+    try:
+        return object.__getattribute__(value, "__dict__")
+    except (AttributeError, TypeError):
+        return {}
