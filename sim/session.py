@@ -40,6 +40,8 @@ from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
 from .targeting import ArmedFault
+from .threaded.deadlocks import check_at_end
+from .threaded.engine import ThreadEngine
 from .threaded.waiter import Waiter, call_or_await
 from .trace import TraceEvent
 from .validation import first_scenario_problem
@@ -516,6 +518,7 @@ class Session:
         self._survived = len(impaired(world)) <= self.scenario.survives()
         world.advance(self.scenario.calm)
         self.scenario._prolong_phase(world)
+        self._check_deadlocks()
         client = next(iter(self._desks.values()), None)
         if client is not None and client.open is not None:
             # The final operations run on this client, so wait until it is idle.
@@ -523,6 +526,12 @@ class Session:
         for spec in self.operations.values():
             if spec.final and client is not None and not self.stopped:
                 self._final(client, spec)
+                self._check_deadlocks()
+
+    def _check_deadlocks(self) -> None:
+        for machine in self.world.machines.values():
+            if isinstance(machine.engine, ThreadEngine) and not self.stopped:
+                check_at_end(machine.engine)
 
     def _final(self, desk: _ClientState, spec: OperationSpec) -> None:
         if self._call(Call(self.world.now, desk.machine.name, spec.name)):

@@ -68,6 +68,10 @@ class _CrashMonitor:
             self._allowed[kind] += 1
             return None
         message = str(event.detail.get("message", ""))
+        if kind == "Deadlock" and not event.detail.get("traceback"):  # found by the simulator, and not an exception of that name
+            waits = (f"{event.host} at {event.time:.3f} s:", *(f"    {line}" for line in message.split("\n")))
+            evidence = Evidence("crash:Deadlock", waits, events=(event.index,), hosts=(event.host,) if event.host else ())
+            return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} is deadlocked", evidence)
         where = str(event.detail.get("where", ""))
         lines = [f"{event.host} at {event.time:.3f} s: {error}{f': {message}' if message else ''}"]
         lines += [f"    at {where}"] if where else []

@@ -46,6 +46,7 @@ class ThreadEngine:
         halted: Whether the host was stopped during its slice.
         poisoned: Whether that stop is permanent.
         finished: Whether the process has ended.  `error()` returns the exception that ended it.
+        deadlocked: Whether a deadlock has been reported.
         may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
@@ -54,7 +55,7 @@ class ThreadEngine:
 
     def __init__(self, machine: Machine, program: Callable[[], object], loop: str) -> None:
         self.machine, self.world, self.clock = machine, machine.world, machine.clock
-        self.halted = self.poisoned = self.finished = False
+        self.halted = self.poisoned = self.finished = self.deadlocked = False
         self.may_be_trio = loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
         self.runnable: deque[SimThread] = deque()

@@ -21,13 +21,14 @@ __all__ = ["CONDITION_PROPERTIES", "C_METHODS", "LOCK_METHODS", "RLOCK_METHODS",
 
 
 class Hold:
-    """A held lock: the thread that took it, how often, and the threads that wait for it."""
+    """A held lock: the thread that took it, how often, and the threads that wait for it.  `scoped` means that `with` took it."""
 
-    __slots__ = ("count", "owner", "waiters")
+    __slots__ = ("count", "owner", "scoped", "waiters")
 
     def __init__(self, owner: SimThread) -> None:
         self.owner = owner
         self.count = 1
+        self.scoped = owner.entering
         self.waiters: deque[SimThread] | None = None
 
 
@@ -54,6 +55,14 @@ def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: fl
             waiters.remove(thread)
 
 
+def _enter(thread: SimThread, lock: object) -> bool:
+    thread.entering = True
+    try:
+        return _acquire(thread, lock)
+    finally:
+        thread.entering = False
+
+
 def _release(thread: SimThread, lock: object, *_: object) -> None:
     held = thread.engine.held
     hold = held.get(lock)
@@ -61,6 +70,7 @@ def _release(thread: SimThread, lock: object, *_: object) -> None:
         raise RuntimeError("release unlocked lock")
     if hold.waiters:
         hold.owner, hold.count = hold.waiters.popleft(), 1
+        hold.scoped = hold.owner.entering
         hold.owner.wake()
     else:
         del held[lock]
@@ -130,7 +140,7 @@ def _get(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, ti
 
 LOCK_METHODS: dict[str, Callable[..., Any]] = {
     "acquire": _acquire,
-    "__enter__": _acquire,
+    "__enter__": _enter,
     "release": _release,
     "__exit__": _release,
     "locked": _is_locked,

@@ -19,7 +19,7 @@ from functools import cache, partial
 from typing import Any
 
 from ..kernel.socket import SimSocket
-from . import asyncio_api, locks, pipes, threading_api
+from . import asyncio_api, deadlocks, locks, pipes, threading_api
 from .context import dispatch
 from .epoll import ThreadEpoll
 from .thread import SimThread
@@ -57,6 +57,8 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
     yield asyncio.tasks, "Task", asyncio_api.Task
     for kind in (threading.Thread, concurrent.futures.Future, asyncio.tasks._GatheringFuture):  # type: ignore[attr-defined]
         yield kind, "__hash__", threading_api.hash_by_age
+    for name, replacement in deadlocks.ASYNCIO_LOCK_METHODS.items():
+        yield asyncio.Lock, name, replacement
     for name, replacement in locks.CONDITION_PROPERTIES.items():
         yield threading.Condition, name, replacement
 

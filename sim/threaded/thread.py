@@ -10,6 +10,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from .context import here
+from .deadlocks import check_new_wait
 
 if TYPE_CHECKING:
     from ..kernel.waiting import SocketWaiters
@@ -53,6 +54,7 @@ class SimThread:
         deadline: When its current wait times out, by the host's clock.
         interrupts: Signal handlers that it must run when it next wakes.
         masked: Above 0 while it is inside C code, where Python runs no signal handlers.
+        entering: Whether it is acquiring a `Lock` for a `with` statement.
         lines: The source of line events, while the thread runs and can be preempted.
         preempted: How often it was preempted since it last waited by itself.
         unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
@@ -60,7 +62,7 @@ class SimThread:
 
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
-        *("lines", "masked", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
+        *("entering", "lines", "masked", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -69,7 +71,7 @@ class SimThread:
         self.carrier: Carrier | None = None
         self.ident = _FIRST_IDENT + 4096 * engine.count("ident")
         self.public: threading.Thread | None = None
-        self.daemon = self.done = self.parked = False
+        self.daemon = self.done = self.entering = self.parked = False
         self.ticket = 0  # a timer counts only for the wait that set it
         self.deadline = inf
         self.waiting_for: object = None
@@ -172,6 +174,8 @@ class SimThread:
             while not ready():
                 if self.engine.now() >= deadline:
                     return False
+                if seconds is None and resource is not None:
+                    check_new_wait(self)
                 self.park(deadline)
             return True
         finally:
