@@ -81,6 +81,10 @@ def current() -> tuple[World, Probe] | None:
 
 def in_debugger() -> bool:
     """Return True if the caller is a debugger that has stopped a world in this thread."""
+    if _driven:
+        _, thread, probe = _driven[-1]
+        if probe.depth.value == probe.idle and thread == get_ident():
+            return False
     found = current()
     return found is not None and found[1].is_active(sys._getframe())
 

@@ -16,7 +16,7 @@ import threading
 from collections.abc import Callable
 from functools import cache, partial
 from types import FrameType
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from ..interpose import current as running
 from ..interpose.tracing import Probe
@@ -118,6 +118,9 @@ class GreenletCarrier:
 class RealCarrier:
     """An OS thread that runs only while the world waits for it."""
 
+    trace: ClassVar[Callable[..., Any] | None] = None
+    """A trace function that each thread installs when it resumes.  `sys.settrace` reaches only the thread that calls it."""
+
     def __init__(self, body: Callable[[], None]) -> None:
         go, back = _thread.allocate_lock(), _thread.allocate_lock()
         self._wait_for_world, self._resume = _LOCK["acquire"].__get__(go), _LOCK["release"].__get__(go)
@@ -165,6 +168,8 @@ class RealCarrier:
         """Wake the world, and wait for it."""
         self._return()
         self._wait_for_world()
+        if RealCarrier.trace is not None:
+            sys.settrace(RealCarrier.trace)
 
     def frame(self) -> FrameType | None:
         """Return the innermost frame of the waiting thread."""

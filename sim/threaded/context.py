@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
+from ..interpose.current import in_debugger
+
 if TYPE_CHECKING:
     from .thread import SimThread
 
@@ -28,7 +30,9 @@ def dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callabl
     @wraps(real, updated=())
     def either(*args: Any, **kwargs: Any) -> Any:
         thread = here.thread
-        return real(*args, **kwargs) if thread is None else simulated(thread, *args, **kwargs)
+        if thread is None or in_debugger():  # a debugger's locks and threads are real, or its waits would change the run
+            return real(*args, **kwargs)
+        return simulated(thread, *args, **kwargs)
 
     return either
 
