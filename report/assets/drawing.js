@@ -165,8 +165,10 @@ const makeDrawing = (run, svg) => {
     const spots = (width) => shares(width).map((share) => (
       [x1 + share * (x2 - x1), y1 + share * (y2 - y1) - 3 - Math.min(slope * width * 0.4, 12), "middle"]));
     const told = fit(run.brief(from), Math.min(span - 26, 280), 9.5);
-    for (const text of told.length > type.length + 4 && view.scale >= 0.8 && slope < 0.14 ? [told, type] : [type]) {
-      const width = wide(text, 9.5), options = { style: `name t${run.type[from] % 8}`, size: 9.5, own: end, clear: true };
+    const http = run.field(from, "segment");      // a request shares its slope with the handshake's ACK, so it may cover an arrow
+    const full = http || (told.length > type.length + 4 && view.scale >= 0.8 && slope < 0.14);
+    for (const text of full ? [told, type] : [type]) {
+      const width = wide(text, 9.5), options = { style: `name t${run.type[from] % 8}`, size: 9.5, own: end, clear: !http };
       if (width <= span - 14 && room.label(parent, text, spots(width), options)) return;
     }
   };
@@ -206,7 +208,9 @@ const makeDrawing = (run, svg) => {
     const told = page.flights.filter(worth);
     for (const flight of told) if (run.irregularOf.has(flight.end)) nameIrregular(group, flight);
     for (const flight of told) if (dropped(flight)) nameLost(group, flight);       // give lost messages priority
-    for (const flight of told) if (!dropped(flight)) nameArrived(group, flight, ends(flight));
+    const arrived = told.filter((flight) => !dropped(flight)), http = (flight) => run.field(flight.from, "segment");
+    for (const flight of arrived) if (http(flight)) nameArrived(group, flight, ends(flight));  // before the handshake takes the room
+    for (const flight of arrived) if (!http(flight)) nameArrived(group, flight, ends(flight));
   };
   const show = (top, bottom) => {                 // draw the pages between these heights, plus a margin
     for (const page of pages) {
