@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import pdb
+import re
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -28,6 +29,7 @@ from .sim.rerun import Observer, rerun
 from .sim.runtime.debugging import call_as_debugger
 from .sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from .sim.scenario import Scenario
+from .sim.threaded.carriers import RealCarrier
 from .sim.trace import TraceEvent
 from .sim.world import World
 
@@ -68,7 +70,8 @@ def _list_tasks(debugger: pdb.Pdb, world: World, argument: str) -> None:
             continue
         debugger.message(f"{clean(name)}{' (paused)' if machine.paused else '' if machine.alive else ' (down)'}")
         for number, stack in enumerate(task_stacks(machine), 1):
-            debugger.message(clean(f"  {number}  {stack.name}  {short_path(str(stack.entries[-1]))}"))
+            kind = "thread " if stack.kind == "thread" else ""
+            debugger.message(clean(f"  {number}  {kind}{stack.name}  {short_path(str(stack.entries[-1]))}"))
 
 
 def _select_task(debugger: pdb.Pdb, world: World, argument: str) -> None:
@@ -148,6 +151,7 @@ def _restoring_trace() -> Iterator[None]:
         yield
     finally:
         sys.settrace(before)
+        RealCarrier.trace = None
 
 
 @contextmanager
@@ -195,9 +199,18 @@ class _TimeBreakpoint(Observer):
     def begin(self, world: World) -> None:
         self._world = world
         if self._time > world.now:
-            world.look_at(self._time, lambda: sys.settrace(self._trace))
+            world.look_at(self._time, self._start_tracing)
         else:
-            sys.settrace(self._trace)
+            self._start_tracing()
+
+    def _start_tracing(self) -> None:
+        sys.settrace(self._trace)
+        RealCarrier.trace = self._trace
+        for machine in self._world.machines.values():
+            # A coroutine that resumes is traced like a new call, but a waiting thread continues in its old frames.
+            for stack in task_stacks(machine):
+                for entry in stack.entries if stack.kind == "thread" else ():
+                    entry.frame.f_trace = self._trace
 
     def _wait(self, frame: FrameType, event: str, argument: object) -> Any:
         machine = self._world.running
@@ -205,7 +218,7 @@ class _TimeBreakpoint(Observer):
             return None
         if event != "line":
             return self._trace
-        self.hit = True
+        self.hit, RealCarrier.trace = True, None
         debugger = _HostPdb(self._world)
         debugger.set_trace(frame)
         return debugger.trace_dispatch(frame, event, argument)
@@ -241,6 +254,12 @@ def break_at(record: Record, scenario: type[Scenario], time: float, host: str | 
 # -- stopping at the failure --------------------------------------------------------------------------
 
 
+def _is_bare_segment(event: TraceEvent) -> bool:
+    """Return True for a TCP segment without data.  By the time that a server closes a connection, its handler has returned."""
+    body = event.detail.get("body")
+    return isinstance(body, str) and re.match(r"(syn|syn-ack|ack|fin|rst) \d+ > \d+", body) is not None
+
+
 def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:
     """Return the event to stop at, and its description.  The event is None if the verdict names none."""
     trace = record.trace or ()
@@ -251,7 +270,8 @@ def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:
     if operation is not None and event.kind == "complete" and not operation.pending:
         # The client only reports the wrong answer.  The state that explains it is in the host that sent the answer.
         since = [other for other in trace if operation.invoked < other.index < event.index]
-        answer = next((other.cause for other in reversed(since) if other.kind == "deliver" and other.host == event.host), None)
+        received = [other for other in since if other.kind == "deliver" and other.host == event.host]
+        answer = next((other.cause for other in reversed(received) if not _is_bare_segment(other)), None)
         send = next((other for other in since if other.index == answer), None)
         if send is not None:
             return send, f"{send.host} sends the answer that completes the failing {operation.function}: {event_text(send)}"

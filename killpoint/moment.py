@@ -72,9 +72,11 @@ class TaskState(msgspec.Struct, frozen=True):
 
     name: str
     frames: tuple[FrameState, ...]
+    kind: str = "task"
+    """`task` for a trio or asyncio task, and `thread` for a thread."""
 
     def __str__(self) -> str:
-        lines = [f"task {clean(self.name)}"]
+        lines = [f"{self.kind} {clean(self.name)}"]
         for frame in self.frames:
             lines.append(f"  {frame.place}: {frame.source}")
             lines += [f"      {name} = {text}" for name, text in frame.variables.items()]
@@ -90,7 +92,7 @@ class TaskState(msgspec.Struct, frozen=True):
             parts.append(f"<div>{escape(frame.place)}: <code>{escape(frame.source)}</code></div>")
             parts.append(f'<table style="margin:.2em 0 .4em 1.5em">{rows}</table>' if rows else "")
         where = f" waits in {self.frames[-1].place}" if self.frames else ""
-        return _details(f"task <b>{escape(clean(self.name))}</b>{escape(where)}", "".join(parts), is_open=False)
+        return _details(f"{self.kind} <b>{escape(clean(self.name))}</b>{escape(where)}", "".join(parts), is_open=False)
 
 
 class HostState(msgspec.Struct, frozen=True):
@@ -186,7 +188,7 @@ def capture(world: World, time: float) -> Moment:
 
 def capture_task(stack: TaskStack) -> TaskState:
     """Return the frames of a stack as plain values."""
-    return TaskState(stack.name, tuple(map(_capture_frame, stack.entries)))
+    return TaskState(stack.name, tuple(map(_capture_frame, stack.entries)), stack.kind)
 
 
 def _capture_host(machine: Machine) -> HostState:

@@ -6,7 +6,7 @@ The stacks refer to live frames.  They are valid only until the world takes its 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, NamedTuple
@@ -47,6 +47,8 @@ class TaskStack(NamedTuple):
 
     name: str
     entries: tuple[StackEntry, ...]
+    kind: str = "task"
+    """`task` or `thread`."""
 
     def traceback(self) -> TracebackType | None:
         """Return the frames as a traceback, which is what post-mortem debuggers take."""
@@ -72,15 +74,21 @@ def task_stacks(machine: Machine) -> list[TaskStack]:
 
 def _thread_stacks(engine: ThreadEngine) -> list[TaskStack]:
     """Return the stacks of a threaded host: its threads, and then its suspended asyncio tasks."""
-    found = [(thread.name, _running_frames() if thread is here.thread else thread.frames()) for thread in engine.threads]
+    stacks = []
+    for thread in engine.threads:
+        if entries := _program_entries(_running_frames() if thread is here.thread else thread.frames()):
+            named = thread.public is not None or thread is engine.main  # the simulator starts an unnamed thread for each operation
+            stacks.append(TaskStack(thread.name if named else entries[0].frame.f_code.co_qualname, entries, "thread"))
     for task in list(engine.asyncio_tasks.values()):
         if not task.done() and not getattr(task.get_coro(), "cr_running", False):
             frames = [getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(task.get_coro())]
-            found.append((task.get_name(), [frame for frame in frames if frame is not None]))
-    stacks = [
-        TaskStack(name, tuple(StackEntry.of(each) for each in frames if is_program(each.f_code.co_filename))) for name, frames in found
-    ]
-    return [stack for stack in stacks if stack.entries]
+            if entries := _program_entries(frames):
+                stacks.append(TaskStack(task.get_name(), entries))
+    return stacks
+
+
+def _program_entries(frames: Iterable[FrameType | None]) -> tuple[StackEntry, ...]:
+    return tuple(StackEntry.of(frame) for frame in frames if frame is not None and is_program(frame.f_code.co_filename))
 
 
 def running_stack() -> TaskStack | None:
