@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from .recorder import Recorder
     from .run import Run, load
     from .sim import faults
+    from .sim.apps.entry import app
     from .sim.host import Disk, Host, Message
     from .sim.scenario import Client, Failed, Scenario, Unknown, operation, planted, unique
     from .sim.schedule import Boundary, Call, Inject, Noise, Schedule
@@ -58,6 +59,7 @@ __all__ = [
     "Schedule",
     "Session",
     "Unknown",
+    "app",
     "check",
     "check_crashes",
     "draw",
@@ -82,6 +84,7 @@ _HOMES = {
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "run": ("Run", "load"),
+    "sim.apps.entry": ("app",),
     "sim.host": ("Disk", "Host", "Message"),
     "sim.scenario": ("Client", "Failed", "Scenario", "Unknown", "operation", "planted", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule"),

@@ -6,7 +6,7 @@ process always runs the schedules in the same order.
 
 The check therefore runs the schedules in two fresh processes with different hash seeds.  The second process runs them in reverse order,
 with a shuffled heap and more frequent garbage collection.  All digests must match.  FoundationDB and turmoil also rerun a seed; Killpoint
-additionally varies order, addresses and hash seeds.
+additionally varies order, addresses and hash seeds.  If the scenario pins a hash seed, both processes use that one.
 
 If a digest differs, further processes rerun that schedule and change one factor at a time to find the cause.  Their traces show the first
 event that differs.  Cost: two runs per schedule, in parallel.
@@ -38,7 +38,7 @@ from .worker import Event, Request, ScheduleResult
 __all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism"]
 
 HASH_SEEDS = (1, 2)
-"""The values of `PYTHONHASHSEED` for the two processes."""
+"""The values of `PYTHONHASHSEED` for the two processes, unless the scenario pins one."""
 
 ENOUGH = 3
 """The comparison stops after this many differing digests."""
@@ -87,6 +87,7 @@ class DeterminismReport(msgspec.Struct, frozen=True):
         struck: The number of schedules in which each fault kind was injected.
         crossed: The number of schedules that reached each injection point.
         never: The fault kinds and kill points that no schedule covered.
+        hash_seed: The hash seed of both processes, if the scenario pins one.
     """
 
     compared: int
@@ -95,6 +96,7 @@ class DeterminismReport(msgspec.Struct, frozen=True):
     struck: Mapping[str, int] = {}
     crossed: Mapping[str, int] = {}
     never: tuple[str, ...] = ()
+    hash_seed: int | None = None
 
 
 class _Worker:
@@ -176,6 +178,7 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     census: tuple[InjectionPoint, ...]
     faults: str | None
     python: Path | None
+    hash_seeds: tuple[int, int]
 
     def request(
         self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None
@@ -224,13 +227,15 @@ def check_determinism(
     """
     numbers = tuple(range(first, first + schedules))
     kind = with_faults(find_scenario(scenario), faults)
-    parameters = _CheckParameters(scenario, seed, mutant, numbers, crossings(kind), faults, python)
+    pinned = kind.mutant(mutant).hash_seed
+    seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
+    parameters = _CheckParameters(scenario, seed, mutant, numbers, crossings(kind), faults, python, seeds)
     answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
     differing: list[int] = []
     backwards = parameters.numbers[::-1]
     with (
-        _Worker(parameters.request(parameters.numbers), HASH_SEEDS[0]) as one,
-        _Worker(parameters.request(backwards, unlike=True), HASH_SEEDS[1], python) as other,
+        _Worker(parameters.request(parameters.numbers), seeds[0]) as one,
+        _Worker(parameters.request(backwards, unlike=True), seeds[1], python) as other,
     ):
         for side, answer in _merge_results((one, other), stop):
             answers[side][answer.number] = answer
@@ -247,7 +252,7 @@ def check_determinism(
     divergence = None if number is None else _diagnose(parameters, answers[0][number], answers[1][number])
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
     never = (*(name for name in expected(kind).struck if name not in struck), *(name for name in kind.killpoints if name not in crossed))
-    return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never)
+    return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never, pinned)
 
 
 def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, ScheduleResult]]:
@@ -299,7 +304,7 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
         return Divergence(
             number, digests, "the schedules themselves: the scenario's operations generate different calls in each process"
         )
-    one, other = HASH_SEEDS
+    one, other = parameters.hash_seeds
     reference = _Conditions((number,), one)
     alone = parameters.last_answer(reference)
     before = _up_to(parameters.numbers, number)
@@ -308,7 +313,7 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
         (_WORLD, reference),
         # Test memory first: a new hash seed also moves objects, but shuffling the heap does not change string hashes.
         (_MEMORY, _Conditions((number,), one, unlike=True)),
-        (_HASHES, _Conditions((number,), other)),
+        *([(_HASHES, _Conditions((number,), other))] if other != one else []),
         (_EARLIER, _Conditions(before, one)),
         (_GARBAGE, _Conditions(after, other, unlike=True)),
     ]

@@ -1,8 +1,8 @@
 """Confirm a failure in a fresh process before it is reported.
 
 All hosts share one interpreter, so a failure may depend on state from an earlier run, on set order or on an address.  The saved schedule is
-therefore replayed under another hash seed, with the same command that the user will run.  Cost: one interpreter start and one run, about
-half a second.
+therefore replayed under another hash seed, with the same command that the user will run.  If the scenario pins a hash seed, that command
+restarts itself with it.  Cost: one interpreter start and one run, about half a second.
 """
 
 from __future__ import annotations

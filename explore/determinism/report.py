@@ -11,7 +11,8 @@ __all__ = ["divergence_lines"]
 def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
     """Return the lines that report a determinism check."""
     many = f"{report.compared:,} schedule{'s' if report.compared != 1 else ''} in two processes"
-    head = f"{scenario}: {many} under different hash seeds, the second in reverse order{' (interrupted)' if interrupted else ''}: "
+    seeds = "different hash seeds" if report.hash_seed is None else f"the scenario's hash seed {report.hash_seed}"
+    head = f"{scenario}: {many} under {seeds}, the second in reverse order{' (interrupted)' if interrupted else ''}: "
     if report.divergence is None:
         return [f"{head}0 differing digests.", *_covered(report)]
     return [f"{head}schedules {', '.join(map(str, report.differing))} differ.", *_divergence(report.divergence)]

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
 from .errors import is_bad_input
+from .restart import required_hash_seed, restart_with_hash_seed
 from .streams import abandon_output, open_closed, output_fails
 
 __all__ = ["main"]
@@ -27,7 +28,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     open_closed()
     try:
-        code = _run(arguments)
+        code = _run_with_hash_seed(arguments)
         sys.stdout.flush()
     except KeyboardInterrupt:
         print("interrupted", file=sys.stderr)  # noqa: T201  # errors go to standard error
@@ -45,6 +46,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(f"killpoint: {error}", file=sys.stderr)  # noqa: T201
         return BAD_INPUT
     return code
+
+
+def _run_with_hash_seed(arguments: Sequence[str] | None) -> int:
+    try:
+        return _run(arguments)
+    except Exception as error:
+        seed = required_hash_seed(error)
+        if seed is None:
+            raise
+    return restart_with_hash_seed(seed, arguments)
 
 
 def _run(arguments: Sequence[str] | None) -> int:

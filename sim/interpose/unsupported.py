@@ -3,35 +3,105 @@
 from __future__ import annotations
 
 import atexit
+import errno
+import inspect
+import multiprocessing.process
+import multiprocessing.util
 import os
 import signal
 import socket
 import subprocess
+import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
+from ..frames import is_program
+from ..fs.process import files_of
 from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
+from . import current as running
 from . import host_signals
 
 if TYPE_CHECKING:
+    from types import FrameType
+
     from ..machine import Machine
 
-__all__ = ["IGNORED", "REFUSED", "exit_now"]
+__all__ = ["IGNORED", "REFUSED", "describe_caller", "exit_now"]
+
+_REAL_PATH = tuple(os.get_exec_path())
+
+
+def describe_caller() -> str:
+    """Return ` (file:line)` for the innermost frame of the user's own code.  Fall back to an installed package, and then to ""."""
+    places = []
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        if is_program(frame.f_code.co_filename):
+            places.append(f" ({frame.f_code.co_filename}:{frame.f_lineno})")
+        frame = frame.f_back
+    own = (place for place in places if "/site-packages/" not in place and "/dist-packages/" not in place)
+    return next(own, places[0] if places else "")
 
 
 def _make_refusal(what: str) -> Callable[..., NoReturn]:
     def refuse(machine: Machine, *_: Any, **__: Any) -> NoReturn:
-        raise RuntimeError(f"{machine.name} is a simulated host: it has no {what}")
+        raise RuntimeError(f"{machine.name} is a simulated host: it has no {what}{describe_caller()}")
 
     return refuse
 
 
 _THREADS = "threads of its own under trio; use trio.to_thread.run_sync, or make the program a plain `def main(host)`"
-_PROCESSES = "other processes"
+_PROCESSES = "other processes; use a thread, run the other program as a host of its own, or replace this call in the test"
 _PAIRS = "pairs of sockets under trio; use trio.testing.memory_stream_pair, or call asyncio.run from a plain `def main(host)`"
+
+
+_refuse_process = _make_refusal(_PROCESSES)
+
+
+def _exists(machine: Machine, path: str) -> bool:
+    """Return True if a path exists on the simulated disk or on the real one, which has the programs that are installed."""
+    try:
+        files_of(machine).find(path)
+    except OSError:
+        with running.outside():
+            return os.path.exists(path)  # noqa: PTH110
+    return True
+
+
+def _start_program(machine: Machine, program: Any, folders: Iterable[str]) -> NoReturn:
+    """Refuse to start a program.  Raise `FileNotFoundError` instead if it is in none of `folders`, because then no process would start."""
+    if not isinstance(program, int):
+        name = os.fsdecode(program)
+        if not name or not any(_exists(machine, os.path.join(folder, name)) for folder in folders):  # noqa: PTH118
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), os.fspath(program))
+    _refuse_process(machine)
+
+
+def _folders_to_search(program: Any, env: Any = None, cwd: Any = None) -> tuple[str, ...]:
+    return (os.fsdecode(cwd or ""),) if "/" in os.fsdecode(program) else (*os.get_exec_path(env), *_REAL_PATH)
+
+
+_POPEN = inspect.signature(subprocess.Popen.__init__)
+
+
+def _popen(machine: Machine, *args: Any, **kwargs: Any) -> NoReturn:
+    given = _POPEN.bind(*args, **kwargs).arguments
+    if given.get("shell"):
+        _refuse_process(machine)
+    command = given["args"]
+    program = given.get("executable") or (command if isinstance(command, str | bytes | os.PathLike) else list(command)[0])  # noqa: RUF015
+    _start_program(machine, program, _folders_to_search(program, given.get("env"), given.get("cwd")))
+
+
+def _execute(machine: Machine, path: Any, *_: Any, **__: Any) -> NoReturn:
+    _start_program(machine, path, ("",))
+
+
+def _execute_from_path(machine: Machine, file: Any, *_: Any, **__: Any) -> NoReturn:
+    _start_program(machine, file, _folders_to_search(file))
 
 
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:
@@ -41,9 +111,11 @@ def exit_now(machine: Machine, status: int = 0) -> NoReturn:
 
 def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
     names = [(threading, name, _make_refusal(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
-    names += [(subprocess, "_fork_exec", _make_refusal(_PROCESSES))]
-    names += [(os, name, _make_refusal(_PROCESSES)) for name in ("fork", "forkpty", "system", "posix_spawn", "posix_spawnp", "killpg")]
-    names += [(os, name, _make_refusal(_PROCESSES)) for name in ("execv", "execve")]
+    names += [(subprocess.Popen, "__init__", _popen), (subprocess, "_fork_exec", _refuse_process)]
+    names += [(multiprocessing.process.BaseProcess, "start", _refuse_process), (multiprocessing.util, "spawnv_passfds", _refuse_process)]
+    names += [(os, name, _refuse_process) for name in ("fork", "forkpty", "system", "killpg")]
+    names += [(os, name, _execute) for name in ("execv", "execve", "posix_spawn")]
+    names += [(os, name, _execute_from_path) for name in ("execvp", "execvpe", "posix_spawnp")]
     names += [(signal, name, _make_refusal("signals to wait for")) for name in ("pause", "sigwait", "sigwaitinfo", "sigtimedwait")]
     names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
     names += [(socket, "socketpair", _make_refusal(_PAIRS))]

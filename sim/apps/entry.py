@@ -1,0 +1,177 @@
+"""`killpoint.app`, which turns an existing entry point into the program of a host."""
+
+from __future__ import annotations
+
+import importlib
+import inspect
+import os
+import re
+import runpy
+import sys
+from collections.abc import Mapping, Sequence
+from functools import reduce
+from pathlib import Path, PurePosixPath
+from typing import Any
+from weakref import WeakSet
+
+from ..machine import Machine, SimHost
+from ..scenario import ScenarioError
+from ..threaded.engine import ThreadEngine
+from .process import Process
+
+__all__ = ["App", "app"]
+
+_NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
+_ENVIRONMENT = {"HOME": "/", "LANG": "C.UTF-8", "PATH": "/usr/local/bin:/usr/bin:/bin"}
+_INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
+"""The prefixes of the variables that Killpoint and debuggers read while a host runs."""
+
+
+def app(
+    target: str | os.PathLike[str],
+    *,
+    args: Sequence[str] = (),
+    env: Mapping[str, str] | None = None,
+    files: Mapping[str, str | bytes] | None = None,
+    reload: Sequence[str] = (),
+) -> App:
+    """Return a host program that runs an existing entry point as if it had its own process.
+
+    Your modules are executed again at each start, so their globals do not survive a kill and are not shared between hosts.  The standard
+    library and installed packages are imported once and shared.
+
+    Args:
+        target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
+            the path of a `.py` script.  An `async def` function runs on the scenario's `loop`.  A relative path starts at the folder of the
+            calling file, or else at the working directory.
+        args: The command-line arguments, `sys.argv[1:]`.
+        env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
+        files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
+            `/` is an empty directory.
+        reload: Installed top-level packages to execute again at each start.  The package of a `module:function` target always is.
+
+    Returns:
+        A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
+
+    Raises:
+        ScenarioError: An argument is malformed, or the script does not exist.
+
+    Example:
+        >>> app("orders.server:main", args=["--port", "8000"], env={"ORDERS_DB": "/var/lib/orders.db"})
+        app('orders.server:main')
+    """
+    for name, strings in (("args", args), ("reload", reload)):
+        if isinstance(strings, str) or not isinstance(strings, Sequence) or not all(isinstance(each, str) for each in strings):
+            raise ScenarioError(f"app(): `{name}` must be a list of strings, not {strings!r}")
+    for package in reload:
+        if not package.isidentifier() or package in sys.stdlib_module_names or package in ("killpoint", "trio"):
+            raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
+    caller = sys._getframe(1).f_globals.get("__file__")
+    folder = Path(caller).resolve().parent if caller else Path.cwd()
+    return App(_resolve_target(target, folder), tuple(args), _check_env(env or {}), _check_files(files or {}), frozenset(reload))
+
+
+def _resolve_target(target: object, folder: Path) -> str | Path:
+    """Return the absolute path of a script, or the validated name of a module or function."""
+    text = os.fspath(target) if isinstance(target, os.PathLike) else target
+    if isinstance(text, str) and text.endswith(".py"):
+        for path in (folder / text, Path(text)):
+            if path.is_file():
+                return path.resolve()
+        raise ScenarioError(f"app(): there is no script {text} in {folder} or in the working directory")
+    if not isinstance(text, str) or not re.fullmatch(f"{_NAME}(?::{_NAME})?", text):
+        raise ScenarioError(f'app(): the target must be "package.module:function", "package.module" or "script.py", not {target!r}')
+    return text
+
+
+def _check_env(env: object) -> dict[str, str]:
+    if not isinstance(env, Mapping):
+        raise ScenarioError(f"app(): `env` must map names to strings, not be {env!r}")
+    for name, value in env.items():
+        if not (isinstance(name, str) and isinstance(value, str)) or not name or "=" in name:
+            raise ScenarioError(f"app(): `env` must map names without '=' to strings, but it maps {name!r} to {value!r}")
+    return dict(env)
+
+
+def _check_files(files: object) -> dict[str, bytes | None]:
+    """Return the content of each file by its path from the root.  A directory has None."""
+    if not isinstance(files, Mapping):
+        raise ScenarioError(f"app(): `files` must map paths to their content, not be {files!r}")
+    checked: dict[str, bytes | None] = {}
+    for path, content in files.items():
+        if not isinstance(path, str) or not isinstance(content, str | bytes):
+            raise ScenarioError(f"app(): `files` must map strings to str or bytes, but it maps {path!r} to a {type(content).__name__}")
+        name = PurePosixPath(path.lstrip("/"))
+        if not name.parts or ".." in name.parts or (path.endswith("/") and content):
+            raise ScenarioError(f"app(): {path!r} in `files` must name a file without '..', or a directory whose content is \"\"")
+        checked[str(name)] = None if path.endswith("/") else content.encode() if isinstance(content, str) else content
+    for path in checked:
+        if any(checked.get(str(parent)) is not None for parent in PurePosixPath(path).parents):
+            raise ScenarioError(f"app(): /{path} in `files` is inside another file")
+    return checked
+
+
+class App:
+    """The program that `app` returns."""
+
+    def __init__(
+        self, target: str | Path, args: tuple[str, ...], env: dict[str, str], files: dict[str, bytes | None], reload: frozenset[str]
+    ) -> None:
+        self._target, self._args, self._env, self._files = target, args, env, files
+        self._packages = reload
+        if isinstance(target, str) and ":" in target:
+            self._packages |= {re.split("[.:]", target)[0]} - sys.stdlib_module_names
+        self._installed: WeakSet[Machine] = WeakSet()
+
+    def __repr__(self) -> str:
+        return f"app({str(self._target)!r})"
+
+    def __call__(self, host: Any) -> object:
+        """Start the app on `host`.  Return the coroutine of an `async def` entry point."""
+        if not isinstance(host, SimHost):
+            raise ScenarioError(f"{self!r} runs only on simulated hosts; on real processes, use a program that calls the entry point")
+        machine = host._machine
+        engine = machine.engine
+        if not isinstance(engine, ThreadEngine) or engine.process is not None:
+            raise ScenarioError(f"{self!r} must be the program of a host, or be called once from a plain `def main(host)`")
+        engine.may_be_trio = False
+        if machine not in self._installed:
+            self._installed.add(machine)
+            self._write_files(machine)
+        inherited = {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
+        env = _ENVIRONMENT | {"HOSTNAME": host.name} | inherited | self._env
+        path = [str(self._target.parent), *sys.path] if isinstance(self._target, Path) else sys.path
+        program = str(self._target).partition(":")[0]
+        engine.process = Process(machine.world, (program, *self._args), env, path, self._packages)
+        engine.process.enter()  # the engine calls `leave` when this thread first waits
+        return self._run()
+
+    def _write_files(self, machine: Machine) -> None:
+        """Put the initial files on the disk.  This passes no injection point, as they were there before the program started."""
+        disk = machine.disk
+        for path, content in self._files.items():
+            disk.mount()
+            parts = path.split("/")
+            directory = disk.root
+            for name in parts if content is None else parts[:-1]:
+                directory = disk.imply(directory, name)
+                directory.explicit = True
+            if content is not None:
+                disk.write(path, 0, content)
+                disk.truncate(path, len(content))  # an earlier version may have left a longer file
+                disk.fsync(path)
+                disk.fsync_directory("/".join(parts[:-1]))
+
+    def _run(self) -> object:
+        if isinstance(self._target, Path):
+            runpy.run_path(str(self._target), run_name="__main__")
+            return None
+        module, _, function = self._target.partition(":")
+        if not function:
+            runpy.run_module(module, run_name="__main__", alter_sys=True)
+            return None
+        main: Any = reduce(getattr, function.split("."), importlib.import_module(module))
+        result = main()
+        if inspect.isawaitable(result):
+            return result
+        sys.exit(result)  # as the script that pip generates for an entry point does

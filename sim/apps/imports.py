@@ -1,0 +1,148 @@
+"""Give each incarnation its own copies of the user's modules, and import everything else once.
+
+While the host runs, `sys.modules` has its copies and none of the user's modules that other code has loaded.  Every way of importing
+therefore works, including lazy imports and `importlib.import_module`.
+
+The standard library and installed packages are shared, because many cannot be imported twice.  Only the first run executes their bodies, so
+that happens outside the simulation.  Otherwise it would use up random numbers and disk operations of that one run.
+"""
+
+from __future__ import annotations
+
+import _thread
+import importlib.util
+import os
+import sys
+import sysconfig
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
+from functools import cache
+from importlib.machinery import EXTENSION_SUFFIXES
+from itertools import takewhile
+from types import ModuleType, SimpleNamespace
+from typing import Any
+
+from ..threaded.context import here
+
+__all__ = ["HostModules", "Swap"]
+
+Swap = tuple[dict[str, Any], str, object]
+"""A namespace, a name in it, and the value that the name has while the host runs."""
+
+_BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
+_load, _find_spec = _BOOTSTRAP["_find_and_load"], _BOOTSTRAP["_find_spec"]
+
+_STANDARD = tuple(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib"))
+_SHARED = ("__main__", "killpoint", "trio")
+_MARKER = ModuleType(f"{__name__}.marker")
+"""An entry of `sys.modules` while a host runs.  The entries after it are the host's modules and its new imports."""
+
+
+def _get_ident() -> int:
+    return _thread.get_ident() if here.thread is None else here.thread.ident
+
+
+_THREAD_MODULE = SimpleNamespace(**vars(_thread) | {"get_ident": _get_ident})
+"""Lets the import locks distinguish simulated threads, so that one waits for a module that another is still executing."""
+
+
+@cache
+def _is_user_path(path: str) -> bool:
+    return not (path.startswith(_STANDARD) or "/site-packages/" in path or "/dist-packages/" in path)
+
+
+def _locations(spec: Any) -> Iterable[str]:
+    """Return the file of a module, or the folders of a namespace package."""
+    return (spec.origin,) if getattr(spec, "has_location", False) else getattr(spec, "submodule_search_locations", None) or ()
+
+
+def _namespace(module: object) -> dict[str, Any]:
+    """Return the globals of a module without triggering a lazy one."""
+    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}  # type: ignore[no-any-return]
+
+
+def _fingerprint() -> tuple[int, str]:
+    return len(sys.modules), next(reversed(sys.modules))
+
+
+class HostModules:
+    """The modules of one incarnation.
+
+    Args:
+        packages: Top-level packages that count as the user's, even if they are installed.
+        outside: Returns a context in which code runs outside the simulation.
+
+    Attributes:
+        swaps: The parts of the import system that must be replaced while the host runs.
+    """
+
+    def __init__(self, packages: frozenset[str], outside: Callable[[], AbstractContextManager[None]]) -> None:
+        self._packages, self._outside = packages, outside
+        self._own: dict[str, ModuleType] = {}
+        self._others: dict[str, ModuleType] = {}
+        self._other_names: list[str] = []
+        self._scanned = 0, ""
+        self.swaps: tuple[Swap, ...] = (
+            (_BOOTSTRAP, "_find_and_load", self._import),
+            (_BOOTSTRAP, "_find_spec", self._find),
+            (vars(importlib.util), "_find_spec", self._find),
+            (_BOOTSTRAP, "_module_locks", {}),  # a host can wait or be killed in the middle of an import
+            (_BOOTSTRAP, "_blocking_on", type(_BOOTSTRAP["_blocking_on"])()),
+            (_BOOTSTRAP, "_thread", _THREAD_MODULE),
+        )
+
+    def install(self) -> None:
+        """Replace the user's modules in `sys.modules` with this incarnation's."""
+        modules = sys.modules
+        if self._scanned != _fingerprint():
+            self._other_names = [name for name, module in list(modules.items()) if self._is_own(name, module)]
+        self._others = {name: modules.pop(name) for name in self._other_names if name in modules}
+        modules[_MARKER.__name__] = _MARKER
+        modules.update(self._own)
+
+    def uninstall(self) -> None:
+        """Undo `install`, and keep the user's modules that the host has imported meanwhile."""
+        modules, known = sys.modules, self._own
+        recent = list(takewhile(_MARKER.__name__.__ne__, reversed(modules)))
+        own = [name for name in reversed(recent) if name in known or self._is_own(name, modules[name])]
+        self._own = {name: modules.pop(name) for name in own}
+        del modules[_MARKER.__name__]
+        modules.update(self._others)
+        self._scanned = _fingerprint()
+
+    def _is_own(self, name: str, module: object) -> bool:
+        top = name.partition(".")[0]
+        if top in _SHARED or top in self._packages:
+            return top not in _SHARED
+        names = _namespace(module)
+        if isinstance(file := names.get("__file__"), str):
+            return os.path.isabs(file) and _is_user_path(file)  # noqa: PTH117
+        # A namespace package computes its path from its parent, which may be hidden now.  `_path` is the last result.
+        return any(map(_is_user_path, getattr(names.get("__path__"), "_path", ())))
+
+    def _find(self, *args: Any) -> Any:
+        """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
+        with self._outside():
+            return _find_spec(*args)
+
+    def _import(self, name: str, import_: Callable[..., Any]) -> Any:
+        if name in sys.modules:
+            return _load(name, import_)
+        parent = name.rpartition(".")[0]
+        if parent and parent not in sys.modules:
+            import_(parent)
+        if name in sys.modules or self._runs_in_host(name, parent):
+            return _load(name, import_)
+        with self._outside():
+            return _load(name, import_)
+
+    def _runs_in_host(self, name: str, parent: str) -> bool:
+        """Return True if the module `name`, which is not loaded yet, is Python code of the user's."""
+        top = name.partition(".")[0]
+        if top in _SHARED or (parent and not self._is_own(parent, sys.modules[parent])):
+            return False
+        path = getattr(sys.modules[parent], "__path__", ()) if parent else None
+        locations = list(_locations(self._find(name, path)))
+        if any(location.endswith(tuple(EXTENSION_SUFFIXES)) for location in locations):
+            return False
+        return top in self._packages or any(map(_is_user_path, locations))

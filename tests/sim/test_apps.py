@@ -1,0 +1,248 @@
+"""`killpoint.app`: an existing entry point gets the arguments, environment, files and modules of a process of its own."""
+
+from __future__ import annotations
+
+import importlib
+import os
+import sys
+from pathlib import Path
+from textwrap import dedent
+
+import pytest
+
+from killpoint import Scenario, Session, app
+from killpoint.sim.scenario import ScenarioError
+
+
+@pytest.fixture
+def write(tmp_path, monkeypatch):
+    """Write a source file into a folder on the import path."""
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+
+    def write(name: str, source: str) -> Path:
+        path = tmp_path / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(dedent(source))
+        importlib.invalidate_caches()
+        return path
+
+    yield write
+    for name, module in list(sys.modules.items()):
+        if str(getattr(module, "__dict__", {}).get("__file__")).startswith(str(tmp_path)):
+            del sys.modules[name]
+
+
+def play(hosts, *, restart_at=None, keep=None, loop="trio"):
+    """Run the hosts for ten seconds, restarting the first one once.  Return the lines and the crash of each host, and the digest."""
+    session = Session(type("Apps", (Scenario,), {"hosts": hosts, "loop": loop, "clients": 1}), judge=False)
+    world = session.world
+    if restart_at is not None:
+        world.advance(restart_at)
+        first = world.machines[next(iter(hosts))]
+        world.kill(first, keep=keep)
+        world.restart(first)
+    world.advance(10)
+    lines = {name: [line.text for line in world.logs if line.host == name] for name in hosts}
+    for event in world.history:
+        if getattr(event, "kind", "") == "crash":
+            lines[event.host].append(f"{event.detail['error']}: {event.detail['message']}")
+    session.finish()
+    return lines
+
+
+COUNTER = """
+    import importlib, time
+
+    def main():
+        for _ in range(2):
+            from shop import state
+            assert state is importlib.import_module("shop.state")
+            state.count += 1
+            print(state.count)
+            time.sleep(1)
+"""
+
+
+def test_globals_are_not_shared_with_other_hosts_later_starts_or_the_test(write):
+    write("shop/__init__.py", "")
+    write("shop/state.py", "count = 0")
+    write("shop/cli.py", COUNTER)
+    outer = importlib.import_module("shop.state")
+    outer.count = 100
+    program = app("shop.cli:main")
+    assert play({"a": program, "b": program}, restart_at=0.5) == {"a": ["1", "1", "2"], "b": ["1", "2"]}
+    assert sys.modules["shop.state"] is outer
+    assert outer.count == 100
+    assert "shop.cli" not in sys.modules
+
+
+def test_a_namespace_package_is_executed_again(write):
+    write("shop/state.py", "count = 0")
+    write("counter.py", COUNTER)
+    assert play({"a": app("counter:main"), "b": app("counter:main")}, restart_at=0.5) == {"a": ["1", "1", "2"], "b": ["1", "2"]}
+
+
+def test_hosts_can_wait_and_be_killed_in_the_middle_of_an_import(write):
+    write("slow.py", "import time\ntime.sleep(1)\nready = True")
+    source = """
+        import threading
+
+        def use():
+            import slow
+            print(slow.ready)
+
+        threading.Thread(target=use).start()
+        use()
+    """
+    program = app(write("script.py", source))
+    assert play({"a": program, "b": program}, restart_at=0.5) == {"a": ["True", "True"], "b": ["True", "True"]}
+
+
+@pytest.mark.parametrize("target", ["tool", "tool.__main__", "tool/__main__.py"])
+def test_arguments_and_environment_belong_to_one_incarnation(write, target, tmp_path, monkeypatch):
+    write("tool/__init__.py", "")
+    source = """
+        import os, sys, time
+        from os import environ
+
+        print(sys.argv[1:], os.getenv("MODE"), environ.get("SEEN"), os.getenv("REAL"))
+        os.environ["SEEN"] = os.environ["HOSTNAME"]
+        sys.argv.append("more")
+        time.sleep(1)
+        print(environ["SEEN"], sys.modules["__main__"].__dict__ is globals())
+    """
+    write("tool/__main__.py", source)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("REAL", "1")
+    argv, main = sys.argv[:], sys.modules["__main__"]
+    lines = play({"a": app(target, args=["-v"], env={"MODE": "x"}), "b": app(target)}, restart_at=0.5)
+    assert lines == {"a": ["['-v'] x None None"] * 2 + ["a True"], "b": ["[] None None None", "b True"]}
+    assert (sys.argv, sys.modules["__main__"], os.getenv("SEEN"), os.getenv("REAL")) == (argv, main, None, "1")
+
+
+def test_initial_files_are_durable_and_written_once(write):
+    source = """
+        import os, time
+        from pathlib import Path
+
+        print(Path("/etc/shop/a.toml").read_text(), os.path.exists("once"), os.listdir("/srv/shop/data"))
+        if os.path.exists("once"):
+            os.remove("once")
+            os.fsync(os.open("/", os.O_RDONLY))
+        time.sleep(5)
+    """
+    program = app(write("script.py", source), files={"/etc/shop/a.toml": "x = 1", "once": b"", "/srv/shop/data/": ""})
+    for _ in range(2):
+        assert play({"a": program}, restart_at=1, keep="none") == {"a": ["x = 1 True []", "x = 1 False []"]}
+
+
+def test_an_installed_package_is_imported_once_and_does_not_change_the_first_run(write):
+    write("site-packages/vendor.py", "import os, random\nsalt = random.random()\nmode = os.getenv('MODE')\nstarts = 0")
+    script = write("script.py", "import random, vendor\nprint(random.random(), vendor.mode)\nvendor.starts += 1")
+    first, second = (play({"a": app(script, env={"MODE": "x"})}) for _ in range(2))
+    assert first == second
+    assert sys.modules["vendor"].starts > 1
+
+
+def test_an_installed_service_is_executed_again(write):
+    write("site-packages/shop/__init__.py", "")
+    write("site-packages/shop/state.py", "count = 0")
+    write("site-packages/shop/cli.py", COUNTER)
+    script = write("script.py", "from shop.cli import main\nmain()")
+    lines = play({"a": app("shop.cli:main"), "b": app(script, reload=["shop"])}, restart_at=0.5)
+    assert lines == {"a": ["1", "1", "2"], "b": ["1", "2"]}
+
+
+@pytest.mark.parametrize("loop", ["trio", "asyncio"])
+def test_an_async_entry_point_runs_on_the_loop_of_the_scenario(write, loop):
+    write("state.py", "count = 0")
+    source = f"""
+        import os, {loop}
+
+        async def main():
+            for _ in range(2):
+                import state
+                state.count += 1
+                print(os.environ["HOSTNAME"], state.count)
+                await {loop}.sleep(1)
+    """
+    write("service.py", source)
+    lines = play({"a": app("service:main"), "b": app("service:main")}, restart_at=0.5, loop=loop)
+    assert lines == {"a": ["a 1", "a 1", "a 2"], "b": ["b 1", "b 2"]}
+
+
+def test_a_failing_exit_status_and_a_missing_module_are_crashes(write):
+    write("service.py", "def main():\n    return 3")
+    lines = play({"a": app("service:main"), "b": app("no_such_service:main")})
+    assert lines == {"a": ["SystemExit: 3"], "b": ["ModuleNotFoundError: No module named 'no_such_service'"]}
+
+
+@pytest.mark.parametrize(
+    ("target", "options", "message"),
+    [
+        ("a b", {}, "the target must be"),
+        (print, {}, "the target must be"),
+        ("missing.py", {}, "there is no script missing.py"),
+        ("a", {"args": "-v"}, "`args` must be a list of strings"),
+        ("a", {"env": {"PORT": 1}}, "maps 'PORT' to 1"),
+        ("a", {"files": {"x": 1}}, "maps 'x' to a int"),
+        ("a", {"files": {"x": "", "x/y": ""}}, "inside another file"),
+        ("a", {"reload": ["json"]}, "cannot reload 'json'"),
+    ],
+)
+def test_bad_arguments_are_rejected(target, options, message):
+    with pytest.raises(ScenarioError, match=message):
+        app(target, **options)
+
+
+# -- unsupported features -----------------------------------------------------------------------------
+
+IMPORTS = "import asyncio, concurrent.futures, multiprocessing, os, subprocess, sys\n"
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "subprocess.run(['sh'], capture_output=True)",
+        "subprocess.run('no-such-program', shell=True)",
+        "subprocess.run(['./hook'])",
+        "os.fork()",
+        "os.execv(sys.executable, ['python'])",
+        "multiprocessing.Process(target=print).start()",
+        "multiprocessing.Pool(1)",
+        "concurrent.futures.ProcessPoolExecutor(1).submit(print)",
+        "async def main(): await asyncio.create_subprocess_exec('sh', stdout=subprocess.PIPE)\nasyncio.run(main())",
+    ],
+)
+def test_starting_a_process_is_refused_with_the_line_and_advice(write, call):
+    script = write("script.py", IMPORTS + call)
+    (crash,) = play({"a": app(script, files={"hook": "#!/bin/sh"})})["a"]
+    assert "it has no other processes; use a thread" in crash
+    assert crash.endswith(f"({script}:2)")
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "subprocess.call(['./no-such-program'])",
+        "subprocess.check_output('no-such-program')",
+        "os.execvp('no-such-program', ['x'])",
+        "os.posix_spawn('/no-such-program', ['x'], {})",
+        "asyncio.run(asyncio.create_subprocess_exec('no-such-program'))",
+    ],
+)
+def test_a_missing_program_is_not_found(write, call):
+    (crash,) = play({"a": app(write("script.py", IMPORTS + call))})["a"]
+    assert crash.startswith("FileNotFoundError: [Errno 2] No such file or directory: ")
+
+
+def test_uvloop_is_hidden_from_imports_and_refused_if_it_was_imported_earlier(write):
+    write("site-packages/uvloop.py", "class Loop: pass\ndef new_event_loop(): return Loop()")
+    uvloop = importlib.import_module("uvloop")
+    script = write("script.py", "import importlib.util\nprint(importlib.util.find_spec('uvloop'))\nimport uvloop")
+    lines = play({"a": app(script), "b": lambda _host: uvloop.new_event_loop()})
+    assert lines["a"][0] == "None"
+    assert lines["a"][1].startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:3); use the standard loop")
+    assert lines["b"][0].startswith(f"RuntimeError: uvloop cannot run on a simulated host ({__file__}:")
+    assert isinstance(sys.modules["uvloop"].new_event_loop(), uvloop.Loop)
