@@ -9,11 +9,11 @@ listed by its dotted name belongs to that layer, not to the layer of its package
 2. Data types of a run: `fault`, `mix`, `schedule`, `noise`, `record`, `call_targets`, `fault_ends`, `monitoring`, `targeting`.
 3. Devices: `clock`, `entropy`, `fs`, `disk`.
 4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `threaded`,
-   `fs.locks`, `fs.process`, `sqlite`.
+   `apps`, `fs.locks`, `fs.process`, `sqlite`.
    These packages import each other, because a blocking call needs all of them.
 5. One host: `machine`.
 6. Links between hosts: `net`.
-7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `cancelling`, `validation`.
+7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `cancelling`, `validation`, `hash_seed`, `apps.entry`.
 8. All hosts together: `world`, `event_log`, `membership`, `injection`, `runtime.activation`, `runtime.capture`, `runtime.task_order`,
    `runtime.teardown`.
 9. Executing and storing schedules: `schedule_validation`, `codec`, `session`, `rerun`.

@@ -27,6 +27,7 @@ import trio
 from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, current_task, wait_task_rescheduled
 
 from ..properties.history import Value
+from .apps.process import Process, ProcessEngine
 from .clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
@@ -137,8 +138,9 @@ class Machine:
             use_threads(handle)
             self.engine = ThreadEngine(self, main, self.world.loop)
 
-    def _start_trio(self, main: Callable[[], Any]) -> None:
-        self.engine = Engine(main, HostClock(self.world, self.clock))
+    def _start_trio(self, main: Callable[[], Any], process: Process | None = None) -> None:
+        clock = HostClock(self.world, self.clock)
+        self.engine = Engine(main, clock) if process is None else ProcessEngine(main, clock, process)
         self.engine.equip(self.sockets)
 
     def continue_on_trio(self) -> bool:
@@ -151,7 +153,7 @@ class Machine:
             await start()
 
         use_trio(self.handle)
-        self._start_trio(main)
+        self._start_trio(main, self.engine.process)
         return True
 
     def forget(self) -> None:

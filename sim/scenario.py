@@ -197,6 +197,7 @@ class Scenario:
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
         preemption: Whether the threads of a host are preempted between the lines of your own files.  The default is True.
+        hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.
@@ -224,6 +225,7 @@ class Scenario:
     persistence: ClassVar[str] = POSIX
     loop: ClassVar[str] = "trio"
     preemption: ClassVar[bool] = True
+    hash_seed: ClassVar[int | None] = None
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0

@@ -29,6 +29,7 @@ from .fault import ANY, FaultOutcome
 from .faults.cancellation import Cancellation
 from .frames import defined_at
 from .fs.models import LEGACY, MODELS
+from .hash_seed import require_hash_seed
 from .injection import has_active_faults, inject_fault, outcome_detail
 from .machine import Machine
 from .monitoring import check_events, finish_monitor, start_monitor, verdict_after_stop
@@ -115,6 +116,7 @@ class Session:
         problem = first_scenario_problem(kind)
         if problem is not None:
             raise ScenarioError(problem)
+        require_hash_seed(kind)
         persistence = scenario.persistence if persistence is None else persistence
         if persistence not in (*MODELS, LEGACY):
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")

@@ -68,6 +68,9 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     tolerates: object = scenario.tolerates
     if tolerates is not None and (not isinstance(tolerates, int) or tolerates < 0):
         yield f"`tolerates` is how many hosts may be impaired at once, from 0 on, or None for a minority, and not {tolerates!r}"
+    seed: object = scenario.hash_seed
+    if seed is not None and (type(seed) is not int or not 0 <= seed < 2**32):
+        yield f"`hash_seed` is a whole number from 0 to {2**32 - 1}, or None, and not {seed!r}"
     outages: object = scenario.survives_outages
     if not isinstance(outages, bool):
         yield f"`survives_outages` is True or False, and not {outages!r}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.catalog import UnknownScenarioError, find_scenario, scenario_names
+from ..sim.hash_seed import require_hash_seed
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.validation import first_scenario_problem
 from .arguments import VALID
@@ -70,6 +71,7 @@ def load_valid_scenario(reference: str, mutant: str | None) -> type[Scenario]:
     problem = first_scenario_problem(scenario.mutant(mutant))
     if problem is not None:
         raise ScenarioError(problem)
+    require_hash_seed(scenario.mutant(mutant))
     return scenario
 
 

@@ -22,6 +22,7 @@ from .preemption import Preemptor
 from .thread import SimThread
 
 if TYPE_CHECKING:
+    from ..apps.process import Process
     from ..machine import Machine
     from .locks import Hold
 
@@ -49,6 +50,7 @@ class ThreadEngine:
         deadlocked: Whether a deadlock has been reported.
         may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
+        process: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
         waiters: The threads and tasks that wait for a queue or a message, by the object that they wait for.
     """
@@ -58,6 +60,7 @@ class ThreadEngine:
         self.halted = self.poisoned = self.finished = self.deadlocked = False
         self.may_be_trio = loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
+        self.process: Process | None = None
         self.runnable: deque[SimThread] = deque()
         self.timers: list[tuple[float, int, SimThread, int]] = []
         self.timer_count = 0
@@ -167,11 +170,17 @@ class ThreadEngine:
         if carrier is None:
             carrier = thread.carrier = self._carrier(thread.run)
         self.current = thread
-        if self.world.noise.preempts and len(self.threads) > 1 and self._may_preempt():
-            self._preemptor = self._preemptor or Preemptor(self)
-            self._preemptor.enter(thread)
-        else:
-            carrier.enter()
+        if self.process is not None:
+            self.process.enter()
+        try:
+            if self.world.noise.preempts and len(self.threads) > 1 and self._may_preempt():
+                self._preemptor = self._preemptor or Preemptor(self)
+                self._preemptor.enter(thread)
+            else:
+                carrier.enter()
+        finally:
+            if self.process is not None:
+                self.process.leave()
         self.current = None
         if thread.done:
             self._forget(thread)
@@ -250,7 +259,7 @@ class ThreadEngine:
                 close_coroutine(coroutine)
         for table in (self.runnable, self.timers, self.held, self.waiters):
             table.clear()
-        self._error = self.trio_main = self.current = None
+        self._error = self.trio_main = self.process = self.current = None
 
 
 async def _await(awaitable: Awaitable[object]) -> None:

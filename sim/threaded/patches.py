@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import Any
 
+from ..interpose.uvloop_guard import UvloopGuard
 from ..kernel.socket import SimSocket
 from . import asyncio_api, deadlocks, locks, pipes, threading_api
 from .context import dispatch
@@ -90,9 +91,11 @@ class ThreadPatches:
         for owner, name, replacement in _replacements():
             setattr(owner, name, replacement)
         self._methods = {kind: _set_methods(kind, methods) for kind, methods in locks.C_METHODS.items()}
+        self._uvloop = UvloopGuard()
 
     def restore(self) -> None:
         """Put back everything that was replaced."""
+        self._uvloop.restore()
         for kind, methods in self._methods.items():
             _set_methods(kind, methods)
         for owner, name, before in self._before:

@@ -21,7 +21,7 @@ TYPE_ONLY_UPWARD = {
         "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine",
     ],
     "world": [
-        "faults.cancellation", "faults.preemption",
+        "apps.process", "faults.cancellation", "faults.preemption",
         "budget", "cpu", "fault", "faults.clock", "faults.crash", "faults.disk", "faults.keys", "faults.membership", "faults.packet",
         "faults.partition", "faults.pause", "faults.process", "faults.scripted", "interpose.current", "interpose.logs",
         "interpose.patching", "kernel.address", "machine", "net.network", "runtime.watchdog", "scenario",
