@@ -58,7 +58,11 @@ class Process:
             (vars(os), "putenv", _ignore),
             (vars(os), "unsetenv", _ignore),
         ]
-        self._imports: list[Swap] = [(vars(sys), "path", list(path)), (sys.modules, "__main__", ModuleType("__main__")), *self._modules.swaps]
+        self._imports: list[Swap] = [
+            (vars(sys), "path", list(path)),
+            (sys.modules, "__main__", ModuleType("__main__")),
+            *self._modules.swaps,
+        ]
 
     def enter(self) -> None:
         """Make this the state of the interpreter."""

@@ -19,9 +19,12 @@ class Hashed(Scenario):
     hash_seed = 77
     hosts = {"a": lambda host: host.observe(hashed=hash("text"))}
 
-class Failing(Hashed):
     @operation()
-    def fail(self, client):
+    def call(self, client):
+        return hash("text")
+
+class Failing(Hashed):
+    def call(self, client):
         raise ValueError(hash("text"))
 """
 
@@ -44,7 +47,7 @@ def folder(tmp_path, monkeypatch):
 def test_a_failure_is_found_confirmed_and_replayed_under_the_pinned_seed(folder, capsys):
     command = [sys.executable, "-c", "print(hash('text'))"]
     expected = subprocess.check_output(command, env={**os.environ, "PYTHONHASHSEED": "77"}, text=True).strip()
-    found = killpoint("explore", "hashed_scenario.py:Failing", "--seeds", "2")
+    found = killpoint("explore", "hashed_scenario.py:Failing", "--examples", "2")
     assert found.returncode == 1, found.stderr
     assert expected in found.stdout
     assert "confirmed in a fresh process" in found.stdout
