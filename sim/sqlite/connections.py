@@ -123,7 +123,7 @@ class Cursor(sqlite3.Cursor):
 
     @property
     def _killpoint_guard(self) -> _Guard:
-        guard: _Guard = sqlite3.Cursor.connection.__get__(self)._killpoint_guard  # type: ignore[attr-defined]
+        guard: _Guard = sqlite3.Cursor.connection.__get__(self)._killpoint_guard
         return guard
 
     def __del__(self) -> None:
@@ -133,6 +133,8 @@ class Cursor(sqlite3.Cursor):
 
 class Blob:
     """A proxy for `sqlite3.Blob`, which cannot be subclassed."""
+
+    __iter__ = None
 
     def __init__(self, guard: _Guard, blob: sqlite3.Blob) -> None:
         self._killpoint_guard, self._blob = guard, blob
@@ -182,6 +184,8 @@ class Connection(sqlite3.Connection):
 
     def backup(self, target: Any, *, progress: Callable[[int, int, int], object] | None = None, sleep: float = 0.25, **kwargs: Any) -> None:
         """Copy the database to `target`.  While it is locked, sleep in virtual time."""
+        if progress is not None and not callable(progress):
+            raise TypeError("progress argument must be a callable")
 
         def report(status: int, remaining: int, total: int) -> None:
             if progress is not None:
@@ -193,7 +197,8 @@ class Connection(sqlite3.Connection):
         guard.call(_backup, self, target, progress=report, sleep=0, **kwargs)
 
     def __del__(self) -> None:
-        self._killpoint_guard.dispose(sqlite3.Connection.close, self)
+        with suppress(AttributeError):  # it was not made by `connect`
+            self._killpoint_guard.dispose(sqlite3.Connection.close, self)
 
 
 _open_blob, _backup = _guarded(sqlite3.Connection.blobopen), _guarded(sqlite3.Connection.backup)
@@ -206,7 +211,7 @@ def _add_guarded_methods() -> None:
                 setattr(kind, name, _guarded_attribute(member))
             elif (isinstance(member, MethodDescriptorType) or name == "__next__") and name not in (*vars(kind), "interrupt"):
                 setattr(kind, name, _guarded(member))
-    for name in ("close", "read", "write", "seek", "tell", "__exit__", "__len__", "__getitem__", "__setitem__"):
+    for name in ("close", "read", "write", "seek", "tell", "__exit__", "__len__", "__getitem__", "__setitem__", "__delitem__"):
         setattr(Blob, name, _forward_to_blob(name))
 
 

@@ -101,7 +101,12 @@ def _find_hidden_functions() -> list[int]:
     replacing three methods of that VFS for a moment makes a callback the extension.
     """
     tables: list[int] = []
-    entry = CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)(lambda _db, _error, table: tables.append(table) or 0)
+
+    def initialize(_db: int, _error: int, table: int) -> int:
+        tables.append(table)
+        return 0
+
+    entry = CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)(initialize)
     loader = {
         "dl_open": CFUNCTYPE(c_void_p, c_void_p, c_void_p)(lambda *_: 1),
         "dl_sym": CFUNCTYPE(c_void_p, c_void_p, c_void_p, c_void_p)(lambda *_: ctypes.cast(entry, c_void_p).value),
