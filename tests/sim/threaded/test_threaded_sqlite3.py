@@ -8,6 +8,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import weakref
@@ -82,7 +83,7 @@ def test_temporary_files_are_on_the_simulated_disk_and_have_no_name():
     def main(host):
         database = connect("")
         database.executescript("pragma cache_size = 1; create table t (x); insert into t values (zeroblob(100000))")
-        note(host, size=len(values(database)[0]), left=os.listdir("/tmp"))
+        note(host, size=len(values(database)[0]), left=os.listdir(tempfile.gettempdir()))
 
     with open_world(main, trace=True) as world:
         assert observe(world) == {"size": 100000, "left": []}
