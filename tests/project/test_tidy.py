@@ -251,6 +251,8 @@ ALLOWED = {
         for name in ("carriers", "context", "locks", "patches", "thread", "thread_state", "threading_api")
     },
     ("sim/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
+    ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",
+    ("sim/sqlite/native_vfs.py", "threading"): "keeps the state of each simulated thread's call into SQLite",
     ("model/civictrust/health.py", "time"): "a node's own clock, which is simulated where its host is",
     ("model/statehouse/engine.py", "time"): "a daemon's own clock, likewise",
     ("model/statehouse/engine.py", "uuid"): "ids of transactions, from the host's entropy",
