@@ -11,11 +11,11 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
-import random
 import threading
 import weakref
 from collections.abc import Callable
 from ctypes import c_double, c_int, c_int64, c_void_p
+from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..disk import SECTOR
@@ -59,7 +59,7 @@ class HostVfs:
         self.library = load()
         self.machine, self.files = machine, files_of(machine)
         self.open: dict[int, DatabaseFile] = {}
-        self._random = random.Random(machine.entropy.getrandbits(64))
+        self._random = Random(machine.entropy.getrandbits(64))
         self._threads: dict[object, int] = {}
         used = {handle.vfs for handle in _handles.values()}
         address = next((address for address, owner in _owners.items() if owner() is None and address not in used), None) or _register()
