@@ -104,3 +104,8 @@ def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     found = shell(blocks("docs/reference/nemeses.md", "console")[1])
     assert found.returncode == 1, found.stderr
     assert re.search(r"isolate-then-read \d", found.stdout)
+
+
+def test_the_database_of_the_sqlite_page_loses_an_item_in_a_power_loss(paste, shell):
+    paste("docs/reference/sqlite.md")
+    assert "Durable(add) fails: 1 of 1 acknowledged items" in shell("killpoint explore items.py:Items").stdout
