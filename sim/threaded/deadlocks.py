@@ -12,7 +12,6 @@ Cost: the length of the chain of holders for each blocking wait, and a look at a
 
 from __future__ import annotations
 
-import _thread
 import asyncio
 import dis
 import sys
@@ -97,6 +96,11 @@ def _calls_release(frames: Iterable[FrameType]) -> bool:
 # -- threads ----------------------------------------------------------------------------------------
 
 
+def _is_plain_lock(resource: object) -> bool:
+    """Return True for a lock that any thread may release.  `interpose/mutexes.py` has classes of its own, so the type does not show it."""
+    return hasattr(resource, "acquire") and not hasattr(resource, "_is_owned")
+
+
 def _blocker(thread: SimThread) -> SimThread | None:
     """Return the thread that `thread` joins, or the holder of the lock that it waits for."""
     resource = thread.waiting_for
@@ -108,7 +112,7 @@ def _blocker(thread: SimThread) -> SimThread | None:
 
 def _certain_blocker(thread: SimThread) -> SimThread | None:
     blocker = _blocker(thread)
-    if blocker is not None and isinstance(thread.waiting_for, _thread.LockType):
+    if blocker is not None and _is_plain_lock(thread.waiting_for):
         # In `with lock: lock.acquire()` a thread can wait for another one's release.  A second `with` cannot be meant that way.
         scoped = thread.engine.held[thread.waiting_for].scoped
         return blocker if scoped and (blocker is not thread or thread.entering) else None
@@ -124,7 +128,7 @@ def _lasting_thread_waits(thread: SimThread) -> Iterator[_Wait]:
     wait = _thread_wait(thread, thread.frames())
     if wait is None:
         return
-    if not isinstance(wait.lock, _thread.LockType) or thread.engine.held[wait.lock].scoped:
+    if not _is_plain_lock(wait.lock) or thread.engine.held[wait.lock].scoped:
         yield wait
     elif wait.blocker is not thread:
         if _calls_release(wait.blocker.frames()) or _nothing_can_run(thread.engine):
@@ -226,7 +230,7 @@ def _name_waiter(waiter: Any) -> str:
 
 def _name_lock(wait: _Wait) -> str:
     """Return the type of a lock, with the name under which the waiter's code knows it."""
-    kind = "asyncio.Lock" if isinstance(wait.lock, asyncio.Lock) else "Lock" if isinstance(wait.lock, _thread.LockType) else "RLock"
+    kind = "asyncio.Lock" if isinstance(wait.lock, asyncio.Lock) else "Lock" if _is_plain_lock(wait.lock) else "RLock"
     for frame in reversed(wait.frames):
         if is_program(frame.f_code.co_filename):
             used = frame.f_code.co_names

@@ -24,7 +24,7 @@ __all__ = ["LineEvents", "can_suspend", "own_file_name"]
 
 _ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
 _KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
-_THREADED = tuple(f"{root}sim/threaded/" for root in _ROOTS)
+_RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
 _EVENT_LOG = tuple(f"{root}sim/event_log.py" for root in _ROOTS)
 _TOOL_IDS = (4, 3)
 """The `sys.monitoring` ids that are not reserved for debuggers, coverage, profilers and optimizers."""
@@ -54,7 +54,7 @@ def can_suspend(frame: FrameType | None) -> bool:
         if filename.startswith(("<frozen importlib", *_EVENT_LOG)):
             return False
         if filename.startswith(_KILLPOINT):
-            called_by_simulator |= not filename.startswith(_THREADED)
+            called_by_simulator |= not filename.startswith(_RUNTIME)
         elif called_by_simulator and is_program(filename):
             return False
         frame = frame.f_back

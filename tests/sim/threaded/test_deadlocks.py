@@ -14,10 +14,10 @@ from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
 
-def report(program):
+def report(program, event_loop="asyncio"):
     class Waits(Scenario):
         hosts = {"srv": lambda host: program()}
-        loop = "asyncio"
+        loop = event_loop
 
         @operation()
         async def idle(self, client):
@@ -81,7 +81,7 @@ def test_a_thread_that_takes_its_own_lock_is_reported_at_once():
             with self.lock, self.lock:
                 pass
 
-    text = report(lambda: Account().pay())
+    text = report(lambda: Account().pay(), "trio")
     assert "thread MainThread waits for Lock `self.lock`, held by itself" in text
     assert "srv at 0.000 s" in text
 
@@ -136,8 +136,9 @@ def one_wait_has_a_timeout():
 
 
 @pytest.mark.parametrize("program", [released_by_a_third_thread, waits_for_a_signal_on_its_own_lock, idle_workers, one_wait_has_a_timeout])
-def test_waits_that_can_end_are_not_reported(program):
-    assert report(program) == ""
+@pytest.mark.parametrize("loop", ["trio", "asyncio"])
+def test_waits_that_can_end_are_not_reported(program, loop):
+    assert report(program, loop) == ""
 
 
 async def take_async(first, second):
