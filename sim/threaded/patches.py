@@ -58,8 +58,8 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
     yield asyncio.tasks, "Task", asyncio_api.Task
     for kind in (threading.Thread, concurrent.futures.Future, asyncio.tasks._GatheringFuture):  # type: ignore[attr-defined]
         yield kind, "__hash__", threading_api.hash_by_age
-    for name, replacement in deadlocks.ASYNCIO_LOCK_METHODS.items():
-        yield asyncio.Lock, name, replacement
+    for name, method in deadlocks.ASYNCIO_LOCK_METHODS.items():
+        yield asyncio.Lock, name, method
     for name, replacement in locks.CONDITION_PROPERTIES.items():
         yield threading.Condition, name, replacement
 
