@@ -9,6 +9,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import get_ident, main_thread
+from types import FrameType
 from typing import TYPE_CHECKING
 
 from .tracing import Probe
@@ -92,7 +93,13 @@ def in_debugger() -> bool:
 def stopped_by_debugger(world: World | None = None) -> bool:
     """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this."""
     suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
-    return any(probe.is_active(sys._current_frames().get(thread)) for thread, probe in suspects)
+    tops = [(sys._current_frames().get(thread), probe) for thread, probe in suspects]
+    return any(probe.is_active(top, own_callbacks=_is_preempting(top)) for top, probe in tops)
+
+
+def _is_preempting(top: FrameType | None) -> bool:
+    """Return True if the innermost frame belongs to the callback that preempts threads, which must not pass for a debugger."""
+    return top is not None and top.f_code.co_filename.endswith(("threaded/line_events.py", "threaded/preemption.py", "sim/noise.py"))
 
 
 @contextmanager

@@ -15,6 +15,7 @@ from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any
 
 from ..frames import is_program
+from ..runtime.watchdog import watchdog
 from .context import here
 
 if TYPE_CHECKING:
@@ -137,7 +138,7 @@ class _Tracer:
     def detach(self) -> None:
         """Put the other trace function back.  Warn if a debugger has taken over, because lines were then missed."""
         attached, self._attached = self._attached, False
-        if sys.gettrace() is self or self.raised:
+        if sys.gettrace() is self or self.raised or watchdog.alarmed:
             self.raised = False
             sys.settrace(self.other)
         elif attached and not self._warned:

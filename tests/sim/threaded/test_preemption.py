@@ -11,6 +11,7 @@ from killpoint import Scenario, faults, operation
 from killpoint.explore.shrink import Shrinker
 from killpoint.report.text import run_lines
 from killpoint.sim.codec import decode, encode
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.schedule import Inject, Noise, PreemptNoise, Schedule
 from killpoint.sim.session import run
 
@@ -141,3 +142,17 @@ def test_a_debugger_that_takes_over_on_python_3_11_causes_a_warning(capfd):
     run(NOISY[0], Debugged)
     sys.settrace(before)
     assert ("this run may differ" in capfd.readouterr().err) == (sys.version_info < (3, 12))
+
+
+def test_the_watchdog_interrupts_an_endless_loop_whose_lines_are_traced(monkeypatch):
+    def main(host):
+        threading.Thread(target=threading.Event().wait).start()
+        count = 0
+        while True:
+            count += 1
+
+    class Spinning(Racy):
+        hosts = {"srv": main}
+
+    monkeypatch.setattr(watchdog, "limit", 0.2)
+    assert "NeverYields" in run(NOISY[0], Spinning).failure.reason
