@@ -15,7 +15,6 @@ from __future__ import annotations
 import asyncio
 import dis
 import sys
-import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
@@ -133,7 +132,7 @@ def _lasting_thread_waits(thread: SimThread) -> Iterator[_Wait]:
     elif wait.blocker is not thread:
         if _calls_release(wait.blocker.frames()) or _nothing_can_run(thread.engine):
             yield wait
-    elif not any(frame.f_code is threading.Condition.wait.__code__ for frame in wait.frames) and _nothing_can_run(thread.engine):
+    elif not any(frame.f_code.co_qualname == "Condition.wait" for frame in wait.frames) and _nothing_can_run(thread.engine):
         yield wait
 
 
