@@ -26,7 +26,7 @@ from .sim.interpose import current as running
 from .sim.machine import Machine
 from .sim.record import Record
 from .sim.rerun import Observer, rerun
-from .sim.runtime.debugging import call_as_debugger
+from .sim.runtime.debugging import call_as_debugger, instrument
 from .sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from .sim.scenario import Scenario
 from .sim.threaded.carriers import RealCarrier
@@ -211,6 +211,7 @@ class _TimeBreakpoint(Observer):
             for stack in task_stacks(machine):
                 for entry in stack.entries if stack.kind == "thread" else ():
                     entry.frame.f_trace = self._trace
+                    instrument(entry.frame)
 
     def _wait(self, frame: FrameType, event: str, argument: object) -> Any:
         machine = self._world.running

@@ -21,6 +21,7 @@ from typing import Any, TypeVar
 from ..interpose import current as running
 
 __all__ = ["EVENTS", "DebuggerQuit", "audit", "call_as_debugger", "guard_streams", "ignoring_breakpoints", "is_traced", "release_streams"]
+__all__ += ["instrument"]
 
 _Result = TypeVar("_Result")
 
@@ -86,6 +87,18 @@ def ignoring_breakpoints() -> Iterator[None]:
         yield
     finally:
         sys.breakpointhook = hook
+
+
+def instrument(frame: FrameType) -> None:
+    """Make a suspended frame honour `sys.settrace`.  From Python 3.12 on, that call misses the frames of suspended greenlets."""
+    if sys.version_info >= (3, 12):
+        monitoring = sys.monitoring
+        tool = next((tool for tool in range(6) if monitoring.get_tool(tool) is None), None)
+        if tool is not None:
+            monitoring.use_tool_id(tool, "killpoint debugger")
+            monitoring.set_local_events(tool, frame.f_code, monitoring.events.LINE)  # any change updates the code's instrumentation
+            monitoring.set_local_events(tool, frame.f_code, 0)
+            monitoring.free_tool_id(tool)
 
 
 def is_traced() -> bool:
