@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import errno
 import inspect
+import multiprocessing.connection
 import multiprocessing.process
 import multiprocessing.util
 import os
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["IGNORED", "REFUSED", "describe_caller", "exit_now"]
+__all__ = ["IGNORED", "REFUSED", "describe_caller", "exit_now", "refuse_trio_run"]
 
 _REAL_PATH = tuple(os.get_exec_path())
 
@@ -104,6 +105,12 @@ def _execute_from_path(machine: Machine, file: Any, *_: Any, **__: Any) -> NoRet
     _start_program(machine, file, _folders_to_search(file))
 
 
+def refuse_trio_run(*_: Any, **__: Any) -> NoReturn:
+    """Reject `trio.run` in a simulated thread.  Only the world can drive a trio loop."""
+    advice = 'make its `async def` function the program of the host, or the target of killpoint.app("module:function")'
+    raise RuntimeError(f"trio.run cannot be called on a simulated host{describe_caller()}; {advice}")
+
+
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:
     """Simulate `os._exit`: end the host's process without cleanup.  This counts as a crash, whatever the status."""
     host_signals.die(machine, f"the program called os._exit({status})", status)
@@ -113,6 +120,7 @@ def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
     names = [(threading, name, _make_refusal(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
     names += [(subprocess.Popen, "__init__", _popen), (subprocess, "_fork_exec", _refuse_process)]
     names += [(multiprocessing.process.BaseProcess, "start", _refuse_process), (multiprocessing.util, "spawnv_passfds", _refuse_process)]
+    names += [(multiprocessing.connection, "Pipe", _refuse_process)]
     names += [(os, name, _refuse_process) for name in ("fork", "forkpty", "system", "killpg")]
     names += [(os, name, _execute) for name in ("execv", "execve", "posix_spawn")]
     names += [(os, name, _execute_from_path) for name in ("execvp", "execvpe", "posix_spawnp")]

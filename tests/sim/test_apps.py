@@ -34,7 +34,7 @@ def write(tmp_path, monkeypatch):
 
 
 def play(hosts, *, restart_at=None, keep=None, loop="trio"):
-    """Run the hosts for ten seconds, restarting the first one once.  Return the lines and the crash of each host, and the digest."""
+    """Run the hosts for ten seconds, restarting the first one once.  Return the lines and the crash of each host."""
     session = Session(type("Apps", (Scenario,), {"hosts": hosts, "loop": loop, "clients": 1}), judge=False)
     world = session.world
     if restart_at is not None:
@@ -211,6 +211,7 @@ IMPORTS = "import asyncio, concurrent.futures, multiprocessing, os, subprocess, 
         "os.execv(sys.executable, ['python'])",
         "multiprocessing.Process(target=print).start()",
         "multiprocessing.Pool(1)",
+        "multiprocessing.Pipe()",
         "concurrent.futures.ProcessPoolExecutor(1).submit(print)",
         "async def main(): await asyncio.create_subprocess_exec('sh', stdout=subprocess.PIPE)\nasyncio.run(main())",
     ],
@@ -246,3 +247,23 @@ def test_uvloop_is_hidden_from_imports_and_refused_if_it_was_imported_earlier(wr
     assert lines["a"][1].startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:3); use the standard loop")
     assert lines["b"][0].startswith(f"RuntimeError: uvloop cannot run on a simulated host ({__file__}:")
     assert isinstance(sys.modules["uvloop"].new_event_loop(), uvloop.Loop)
+
+
+def test_a_library_that_requires_uvloop_fails_with_that_error_and_not_with_its_dropped_coroutine(write):
+    source = """
+        import asyncio
+
+        async def serve(): pass
+        def choose_loop(): import uvloop
+        def run(): asyncio.run(serve(), debug=choose_loop())
+    """
+    write("site-packages/server.py", source)
+    script = write("script.py", "import server\nserver.run()")
+    (crash,) = play({"a": app(script)})["a"]
+    assert crash.startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:2)")
+
+
+def test_trio_run_is_refused_with_advice(write):
+    script = write("script.py", "import trio\ntrio.run(trio.sleep, 1)")
+    (crash,) = play({"a": app(script)})["a"]
+    assert f"trio.run cannot be called on a simulated host ({script}:2); make its `async def` function the program" in crash
