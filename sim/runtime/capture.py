@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 
 from ..frames import defined_at, is_program
 from ..interpose import current as running
+from ..threaded.context import here
 from .trio_driver import Engine
 
 if TYPE_CHECKING:
@@ -168,6 +169,9 @@ class HostWarnings:
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
             where, made_there = _find_drop_site(sys._getframe(1))
+            in_library = all("/site-packages/" in place for place in (where, coroutine.cr_code.co_filename))
+            if in_library and not made_there and here.thread is not None:
+                return  # as in `asyncio.run(serve(), option=fails())`: reporting it would hide the exception that dropped it
             advice = "write `await` before the call" if made_there else "`await` is missing where it was made, before it was discarded here"
             message = f"coroutine {coroutine.__qualname__!r} was never awaited: {advice}"
             own = is_program(coroutine.cr_code.co_filename)

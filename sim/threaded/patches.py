@@ -18,6 +18,9 @@ from collections.abc import Callable, Iterator
 from functools import cache, partial
 from typing import Any
 
+import trio
+
+from ..interpose.unsupported import refuse_trio_run
 from ..interpose.uvloop_guard import UvloopGuard
 from ..kernel.socket import SimSocket
 from . import asyncio_api, deadlocks, locks, pipes, threading_api
@@ -46,6 +49,7 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
         *pipes.FUNCTIONS,
         *((module, name, partial(_on_pipe, getattr(module, name), function)) for module, name, function in pipes.DESCRIPTOR_FUNCTIONS),
         (select, "epoll", ThreadEpoll),
+        (trio, "run", refuse_trio_run),
         (ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs)),
     )
     for owner, name, function in functions:
