@@ -58,7 +58,7 @@ def _locations(spec: Any) -> Iterable[str]:
 
 def _namespace(module: object) -> dict[str, Any]:
     """Return the globals of a module without triggering a lazy one."""
-    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}  # type: ignore[no-any-return]
+    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
 
 
 def _fingerprint() -> tuple[int, str]:

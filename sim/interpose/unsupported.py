@@ -117,7 +117,8 @@ def exit_now(machine: Machine, status: int = 0) -> NoReturn:
 
 
 def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
-    names = [(threading, name, _make_refusal(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
+    names: list[tuple[Any, str, Callable[..., Any]]] = []
+    names += [(threading, name, _make_refusal(_THREADS)) for name in ("_start_new_thread", "_start_joinable_thread")]
     names += [(subprocess.Popen, "__init__", _popen), (subprocess, "_fork_exec", _refuse_process)]
     names += [(multiprocessing.process.BaseProcess, "start", _refuse_process), (multiprocessing.util, "spawnv_passfds", _refuse_process)]
     names += [(multiprocessing.connection, "Pipe", _refuse_process)]
