@@ -348,7 +348,7 @@ class Scenario:
 
     @classmethod
     def code_digest(cls) -> str:
-        """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages."""
+        """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages, and its apps."""
         files: set[Path] = set()
         for base in cls.__mro__:
             module = sys.modules.get(base.__module__)
@@ -358,6 +358,9 @@ class Scenario:
             path = Path(source)
             in_package = bool(getattr(module, "__package__", ""))
             files.update(path.parent.glob("**/*.py") if in_package else [path])
+        for programs in (cls.hosts, cls.spares, cls.outsiders, *(cls.versions.values() if isinstance(cls.versions, Mapping) else ())):
+            for program in programs.values() if isinstance(programs, Mapping) else ():
+                files.update(getattr(program, "source_files", tuple)())
         digest = hashlib.sha256()
         for path in sorted(files):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())

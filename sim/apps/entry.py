@@ -18,6 +18,7 @@ from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
 from ..threaded.engine import ThreadEngine
 from .process import Process
+from .sources import find_sources
 
 __all__ = ["App", "app"]
 
@@ -125,6 +126,10 @@ class App:
 
     def __repr__(self) -> str:
         return f"app({str(self._target)!r})"
+
+    def source_files(self) -> set[Path]:
+        """Return the app's Python files, for `Scenario.code_digest`."""
+        return find_sources(self._target if isinstance(self._target, Path) else re.split("[.:]", self._target)[0])
 
     def __call__(self, host: Any) -> object:
         """Start the app on `host`.  Return the coroutine of an `async def` entry point."""

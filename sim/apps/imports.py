@@ -24,7 +24,7 @@ from typing import Any
 
 from ..threaded.context import here
 
-__all__ = ["HostModules", "Swap"]
+__all__ = ["HostModules", "Swap", "is_user_path"]
 
 Swap = tuple[dict[str, Any], str, object]
 """A namespace, a name in it, and the value that the name has while the host runs."""
@@ -47,7 +47,8 @@ _THREAD_MODULE = SimpleNamespace(**vars(_thread) | {"get_ident": _get_ident})
 
 
 @cache
-def _is_user_path(path: str) -> bool:
+def is_user_path(path: str) -> bool:
+    """Return True unless a file belongs to the standard library or an installed package."""
     return not (path.startswith(_STANDARD) or "/site-packages/" in path or "/dist-packages/" in path)
 
 
@@ -116,9 +117,9 @@ class HostModules:
             return top not in _SHARED
         names = _namespace(module)
         if isinstance(file := names.get("__file__"), str):
-            return os.path.isabs(file) and _is_user_path(file)  # noqa: PTH117
+            return os.path.isabs(file) and is_user_path(file)  # noqa: PTH117
         # A namespace package computes its path from its parent, which may be hidden now.  `_path` is the last result.
-        return any(map(_is_user_path, getattr(names.get("__path__"), "_path", ())))
+        return any(map(is_user_path, getattr(names.get("__path__"), "_path", ())))
 
     def _find(self, *args: Any) -> Any:
         """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
@@ -145,4 +146,4 @@ class HostModules:
         locations = list(_locations(self._find(name, path)))
         if any(location.endswith(tuple(EXTENSION_SUFFIXES)) for location in locations):
             return False
-        return top in self._packages or any(map(_is_user_path, locations))
+        return top in self._packages or any(map(is_user_path, locations))

@@ -267,3 +267,13 @@ def test_trio_run_is_refused_with_advice(write):
     script = write("script.py", "import trio\ntrio.run(trio.sleep, 1)")
     (crash,) = play({"a": app(script)})["a"]
     assert f"trio.run cannot be called on a simulated host ({script}:2); make its `async def` function the program" in crash
+
+
+def test_the_code_digest_changes_when_a_module_of_the_app_is_edited(tmp_path):
+    (tmp_path / "entry.py").write_text("import json\nimport digest_helper\n")
+    scenario = type("Edited", (Scenario,), {"hosts": {"n1": app(str(tmp_path / "entry.py"))}})
+    digests = set()
+    for value in (1, 1, 2):
+        (tmp_path / "digest_helper.py").write_text(f"VALUE = {value}\n")
+        digests.add(scenario.code_digest())
+    assert len(digests) == 2

@@ -1,0 +1,54 @@
+"""Find the source files of an app without importing it, so that the scenario's code digest covers them."""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Iterator, Sequence
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
+from pathlib import Path
+
+from .imports import is_user_path
+
+__all__ = ["find_sources"]
+
+
+def find_sources(target: str | Path) -> set[Path]:
+    """Return the files of a script or top-level package, and of the user's modules that their `import` statements name."""
+    folders = [str(target.parent)] if isinstance(target, Path) else []
+    pending = [target] if isinstance(target, Path) else _files_of(target, folders)
+    found: set[Path] = set()
+    seen: set[str] = set()
+    while pending:
+        if (path := pending.pop()) not in found:
+            found.add(path)
+            for name in _imported_names(path):
+                if name not in seen and name != "killpoint" and name not in sys.stdlib_module_names:
+                    seen.add(name)
+                    pending += _files_of(name, folders, only_users=True)
+    return found
+
+
+def _files_of(name: str, folders: Sequence[str], *, only_users: bool = False) -> list[Path]:
+    try:
+        spec = PathFinder.find_spec(name, folders) or find_spec(name)
+    except ValueError:  # a loaded module without a spec, such as `__main__`
+        return []
+    if spec is None:
+        return []
+    places = [*(spec.submodule_search_locations or [spec.origin or ""])]
+    paths = [Path(place) for place in places if place and (not only_users or is_user_path(f"{place}/"))]
+    return [file for path in paths for file in (sorted(path.rglob("*.py")) if path.is_dir() else [path]) if file.suffix == ".py"]
+
+
+def _imported_names(path: Path) -> Iterator[str]:
+    try:
+        tree = ast.parse(path.read_bytes())
+    except (SyntaxError, ValueError):  # the host reports it when it imports the file
+        return
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            yield from (alias.name.partition(".")[0] for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
+            yield node.module.partition(".")[0]
