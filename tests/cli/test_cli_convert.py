@@ -140,7 +140,7 @@ def test_reading_can_be_interrupted(killpoint: Killpoint, folder: Path, monkeypa
 def test_a_progress_bar_appears_on_a_terminal_and_is_removed(folder: Path) -> None:
     code = (
         "import sys, killpoint.cli.read_progress as reading\n"
-        "reading.PATIENCE = -1.0\n"
+        "reading.BAR_DELAY = -1.0\n"
         "with reading.ReadProgress(quiet=False) as told:\n"
         "    told(1_000_000, 20_000_000); told(15_000_000, 20_000_000); told(20_000_000, 20_000_000); told(20_000_000, 20_000_000)"
     )

@@ -13,7 +13,7 @@ from killpoint.sim.faults import Partition
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="hosts need their own loopback addresses")
+pytestmark = [pytest.mark.real_processes, pytest.mark.skipif(sys.platform != "linux", reason="hosts need their own loopback addresses")]
 
 FILE = Path(__file__).with_name("threaded_services.py")
 

@@ -54,7 +54,7 @@ SLIPS = {
     "a mix that was not called": ({"faults": faults.kills}, r"`faults` is a mix such as .*, and not a function"),
     "a list of hosts": ({"hosts": ["n1"]}, "`hosts` maps names to programs, and is not a list"),
     "no hosts": ({"hosts": {}}, "it has no hosts"),
-    "a host that is no program": ({"hosts": {"n1": 3}}, "the program of 'n1' is an `async def`"),
+    "a host that is no program": ({"hosts": {"n1": 3}}, "the program of 'n1' is a function"),
     "fewer than none": ({"tolerates": -1}, "`tolerates` is how many hosts may be .* from 0 on, .*, and not -1"),
     "half a host": ({"tolerates": 0.5}, "`tolerates` is how many"),
     "no clients": ({"clients": 0}, "`clients` is how many"),
@@ -156,11 +156,7 @@ def test_a_sound_scenario_is_not_refused() -> None:
     assert run(generate(Sound, 1, 1), Sound).failure is None
 
 
-def test_a_program_that_is_not_async_is_named_in_the_crash() -> None:
-    def forgot(host: Host) -> None:
-        """Forgot the async."""
-
-    failure = run(Schedule("slip", seed=1), variant(hosts={"n1": forgot})).failure
-    assert failure is not None
-    assert failure.evidence is not None
-    assert "the program of n1" in " ".join(failure.evidence.lines)
+def test_a_program_that_is_not_async_runs_in_a_thread() -> None:
+    record = run(Schedule("plain", seed=1), variant(hosts={"n1": lambda host: host.sometimes("ran")}))
+    assert record.failure is None
+    assert record.statistics.conditions == {"ran": True}

@@ -63,6 +63,7 @@ class Store(Scenario):
 
 
 @pytest.mark.parametrize("carrier", ["", "real"])
+@pytest.mark.slow
 def test_a_sweep_waits_for_a_sleeping_thread_and_names_its_lines(tmp_path, carrier):
     (tmp_path / "late.py").write_text(LATE_RENAME)
     command = [sys.executable, "-m", "killpoint", "crashes", "late.py", "--jobs", "1"]

@@ -167,5 +167,6 @@ def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_
     assert run(small, Paxos).failure is None
 
 
+@pytest.mark.slow
 def test_correct_paxos_survives_bare_quorums():
     assert list(failures(Paxos, 400)) == []

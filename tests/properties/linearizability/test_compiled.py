@@ -25,6 +25,8 @@ from killpoint.properties.linearizability.explanation import explain
 from killpoint.properties.linearizability.longest_prefix import find_longest_prefix
 from killpoint.properties.linearizability.search import CacheLimit, LinearizationSearch
 
+pytestmark = pytest.mark.slow  # numba compiles for the first test
+
 pytest.importorskip("numba", reason="the extra `fast` is not installed")
 
 HISTORIES = effort(5_000, 100_000)
@@ -65,7 +67,6 @@ def finished(search: LinearizationSearch, turn: int) -> tuple[object, ...]:
     return everything(search)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", CLOSED)
@@ -111,7 +112,6 @@ def crowded(seed: int, clients: int, size: int, *, crashed: float = 0.0) -> list
     return operations
 
 
-@pytest.mark.slow
 def test_a_long_search_continues_in_compiled_code() -> None:
     """The search starts in Python and finishes in compiled code, with the same result."""
     operations = crowded(17, 20, 1500)
@@ -127,7 +127,6 @@ def test_a_long_search_continues_in_compiled_code() -> None:
     assert words[0] == words[1]
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("unaided")
 def test_verdict_does_not_depend_on_compilation(monkeypatch: pytest.MonkeyPatch) -> None:
     operations = crowded(17, 20, 1500)
@@ -251,7 +250,6 @@ def test_nothing_to_search_needs_no_compiled_code(specification: Specification) 
 # -- the sweeps of stacks and priority queues
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["stack", "priority queue"])
 def test_compiled_sweep_is_the_same_sweep(which: str, crashes: bool, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -182,7 +182,7 @@ def test_invalid_versions_and_spares_are_reported():
         "`versions` maps names to programs by host": {"versions": ["second"]},
         "version 'second' maps names of hosts to their programs": {"versions": {"second": {"n9": node}}},
         "it has two hosts called 'n1'": {"spares": {"n1": node}, "versions": {}},
-        "the program of 'n7' is an `async def`": {"spares": {"n7": "node"}, "versions": {}},
+        "the program of 'n7' is a function": {"spares": {"n7": "node"}, "versions": {}},
     }
     for said, attributes in kinds.items():
         assert said in str(first_scenario_problem(type("Wrong", (Fleet,), attributes)))

@@ -406,9 +406,9 @@ ASYNCIO = {"run": lambda: asyncio.run(asyncio.sleep(0)), "a coroutine": lambda: 
 
 
 @pytest.mark.parametrize("start", ASYNCIO.values(), ids=ASYNCIO)
-def test_an_asyncio_program_gets_advice_to_use_trio(start):
+def test_asyncio_under_trio_gets_advice_to_use_a_plain_function(start):
     async def program(host):
         await start()
 
     (said,) = crashes(play(program))
-    assert re.search("asyncio.* does not work .*programs .*run on trio", said)
+    assert re.search("call asyncio.run from a plain `def", said)
