@@ -5,6 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
+from msgspec.structs import replace
+
 from ...properties.history import Incident
 from ...report.crash_report import CrashReport, CrashSite, Suggestion
 from ...report.formatting import format_count
@@ -28,6 +30,8 @@ LIMIT = 10.0
 CRASHES, LOST, FILES = 3, 4, 6
 """The most crashes in a report, and the most lost calls and files for each."""
 
+_SQLITE_FIX = "SQLite makes this call; run `PRAGMA synchronous = EXTRA`, and use a journal mode other than OFF or MEMORY"
+
 
 def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> CrashReport | None:
     """Describe the crashes of a failing run, and suggest fixes such as a missing sync.
@@ -48,6 +52,8 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
             return CrashReport(note="The files after the crash are not shown, because a second run of the schedule differed.")
         due = time.monotonic() + LIMIT
         found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
+    in_sqlite = {each.call.source for crash in observer.crashes for each in crash.operations if each.by_sqlite}
+    found = {replace(each, fix=_SQLITE_FIX) if each.source in in_sqlite else each: node for each, node in found.items()}
     blamed = {suggestion.host for suggestion in found}
     crashes = [crash for crash in observer.crashes if crash.interrupted or crash.written != crash.left or crash.host in blamed]
     if not crashes:

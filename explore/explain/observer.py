@@ -51,6 +51,7 @@ class ObservedDiskOperation:
         length: The size of that file before the operation.
         replaced: The bytes from `offset` on that it overwrote or cut off, or None if they are not known.
         change: The change of names that it made.
+        by_sqlite: Whether SQLite made the call, so that the program cannot add a sync itself.
     """
 
     name: str
@@ -63,6 +64,7 @@ class ObservedDiskOperation:
     length: int = 0
     replaced: bytes | None = b""
     change: JournalEntry | None = None
+    by_sqlite: bool = field(default_factory=lambda: any("/sim/sqlite/" in frame.f_code.co_filename for frame in calling_frames()))
 
     @property
     def creates(self) -> bool:

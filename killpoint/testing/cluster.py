@@ -136,6 +136,8 @@ class Cluster:
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         if budget not in (None, "quorum-safe", "unlimited"):
             raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")
+        if not isinstance(noise, Noise | None):
+            raise ScenarioError(f"noise is {noise!r}; pass a killpoint.Noise, such as Noise(latency=5.0, loss=0.01)")
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
         reference, limit = _reference(scenario), budget or "unlimited"

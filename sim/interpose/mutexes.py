@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import queue
 import threading
-from _thread import RLock, allocate_lock
+from _thread import LockType, RLock, allocate_lock
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -20,12 +20,13 @@ from trio.lowlevel import Abort, Task, checkpoint, current_task, wait_task_resch
 
 from ..threaded.context import dispatch, here
 from ..threaded.locks import LOCK_METHODS, RLOCK_METHODS
+from . import current as running
 from . import threads
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["REPLACED", "HostLock", "simple_queue"]
+__all__ = ["REPLACED", "HostLock", "LockClass", "simple_queue"]
 
 
 class _Waiter:
@@ -156,6 +157,19 @@ def simple_queue(_machine: Machine, real: type) -> Any:
     if here.thread is not None and not here.thread.engine.may_be_trio:
         return real()
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
+
+
+class _LockMeta(type):
+    def __call__(cls) -> Any:
+        machine = running.machine()
+        return allocate_lock() if machine is None else _lock(machine)
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        return isinstance(instance, LockType | HostLock)
+
+
+class LockClass(metaclass=_LockMeta):
+    """The replacement for `threading.Lock` from Python 3.13 on, where it is a class that `isinstance` and `|` accept."""
 
 
 REPLACED = (

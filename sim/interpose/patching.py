@@ -16,11 +16,12 @@ import select
 import socket
 import sys
 import tempfile
+import threading
 import uuid
 from abc import ABCMeta
 from collections.abc import Callable, Iterator
 from functools import wraps
-from types import ModuleType
+from types import BuiltinFunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from ..kernel.socket import SimSocket
@@ -74,6 +75,11 @@ class _Socket(metaclass=_SocketClass):
     """The replacement for `socket.socket` while a world is driven."""
 
 
+def _bind_like(real: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
+    """Keep the replacement of a built-in function from becoming a method, as in `class Map: lock_class = threading.Lock`."""
+    return staticmethod(replacement) if isinstance(real, BuiltinFunctionType | type) else replacement
+
+
 def _dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
     """Return a wrapper that calls `simulated(machine, ...)` for hosts and `real` for other callers."""
 
@@ -82,7 +88,7 @@ def _dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callab
         machine: Machine | None = running.machine()
         return real(*args, **kwargs) if machine is None else simulated(machine, *args, **kwargs)
 
-    return either
+    return _bind_like(real, either)
 
 
 def _dispatch_with_real(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
@@ -93,7 +99,7 @@ def _dispatch_with_real(real: Callable[..., Any], simulated: Callable[..., Any])
         machine: Machine | None = running.machine()
         return real(*args, **kwargs) if machine is None else simulated(machine, real, *args, **kwargs)
 
-    return either
+    return _bind_like(real, either)
 
 
 def _dispatch_class(real: type, simulated: Callable[..., Any], made: type) -> type:
@@ -131,7 +137,7 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *refusals.REFUSED,
     *refusals.IGNORED,
     *logs.REFUSED,
-    *mutexes.REPLACED,
+    *(entry for entry in mutexes.REPLACED if not isinstance(getattr(*entry[:2]), type)),
     *host_signals.REPLACED,
     *polling.DEFAULT_SELECTOR,
 )
@@ -167,6 +173,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *((module, name, _dispatch_with_real(getattr(module, name), simulated)) for module, name, simulated in SLEEPING),
     *((select, name, _dispatch(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
     *((kind, at, staticmethod(_dispatch(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
+    *(((threading, "Lock", mutexes.LockClass),) if isinstance(threading.Lock, type) else ()),
     *logs.REPLACED,
     *IDENTITY,
     *finalizers.REPLACED,

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
 from ..interpose.current import in_debugger
@@ -34,7 +35,7 @@ def dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callabl
             return real(*args, **kwargs)
         return simulated(thread, *args, **kwargs)
 
-    return either
+    return staticmethod(either) if isinstance(real, BuiltinFunctionType) else either  # a built-in function never becomes a method
 
 
 @contextmanager

@@ -242,7 +242,7 @@ ALLOWED = {
             ("tracing", ("threading",)),
             ("threads", ("threading",)),
             ("mutexes", ("threading",)),
-            ("patching", ("random", "uuid")),
+            ("patching", ("random", "threading", "uuid")),
         )
         for module in modules
     },

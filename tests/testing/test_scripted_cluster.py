@@ -177,3 +177,8 @@ def test_any_script_replays_as_the_identical_run(seed):
             random.choice(steps)()
     live = cluster._finish()
     assert killpoint.load(cluster.save("script.json")).digest == live.digest
+
+
+def test_noise_of_the_wrong_type_is_refused():
+    with pytest.raises(ValueError, match=r"pass a killpoint\.Noise"):
+        Cluster(object, noise=True)

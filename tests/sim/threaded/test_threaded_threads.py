@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -140,6 +141,20 @@ def test_an_executor_made_at_import_works_again_after_a_kill(simulate):
     world.restart(world.machines["n1"])
     world.advance(1)
     assert world.machines["n1"].observed == {"result": 2}
+
+
+def test_replaced_functions_stay_plain_functions_as_class_attributes(simulate):
+    def main(host):
+        class Holder:
+            lock, ident, listdir, pipe = threading.Lock, threading.get_ident, os.listdir, os.pipe
+
+        holder = Holder()
+        assert holder.lock().acquire()
+        assert holder.ident() == get_ident()
+        assert (holder.listdir("/var/tmp"), len(holder.pipe())) == ([], 2)
+        assert sys.version_info < (3, 13) or isinstance(holder.lock(), threading.Lock | None)
+
+    simulate(main)
 
 
 def test_an_uncaught_exception_in_a_thread_is_a_crash_at_its_line(simulate):
