@@ -358,7 +358,7 @@ def test_hidden_functions_are_the_exported_ones():
 
 
 @needs_extensions
-@pytest.mark.parametrize("address", [0, 8, id(None)])
+@pytest.mark.parametrize("address", [0, 8, id(None)], ids=["null", "unmapped", "another object"])
 def test_an_unknown_layout_is_reported_in_one_sentence(address, monkeypatch):
     monkeypatch.setattr(library, "_find_functions", library._find_hidden_functions)
     monkeypatch.setattr(library, "_read_pointer", lambda _: address)
