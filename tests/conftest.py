@@ -50,6 +50,14 @@ def _buried() -> Iterator[None]:
             world.bury()
 
 
+@pytest.fixture(scope="session", autouse=True)
+def hypothesis_has_run() -> None:
+    """Let Hypothesis register its generator before any test freezes objects.  It warns if the collector cannot see the owner."""
+    from hypothesis import given, settings, strategies
+
+    settings(max_examples=1, database=None, deadline=None)(given(strategies.none())(lambda _value: None))()
+
+
 @pytest.fixture(scope="module", autouse=True)
 def worlds_of_a_module_are_buried() -> Iterator[None]:
     """Those that its fixtures have made."""

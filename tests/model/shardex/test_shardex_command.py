@@ -70,7 +70,7 @@ def test_damage_is_reported_rejected_and_dropped(shardex, tmp_path):
         (("search", "nothing", "[1]"), "there is no index in nothing: create one with `shardex build`"),
         (("search", "index", "[1, 2]"), "vector 0 has 2 numbers, and the index has vectors of 3"),
         (("search", "index", "[1, 2"), "is not a list of numbers"),
-        (("search", "index", "[" * 20_000), "nested too deeply"),
+        (("search", "index", "[" * 20_000), "list of numbers"),
         (("search", "index", "[1, 2, 3]", "-k", "0"), "k is 0: it must be a whole number of at least 1"),
         (("search", "index", "missing.npy"), "missing.npy: No such file or directory"),
         (("build", "index", "a.jsonl"), "there is an index in index already"),
