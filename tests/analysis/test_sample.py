@@ -99,6 +99,7 @@ def test_a_load_is_steady_and_keeps_the_faults() -> None:
     assert set(loaded.operations["process"].str[:2]) == {"c1", "c2"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize("presses", [1, 2])
 def test_an_interrupt_returns_the_finished_runs(jobs: int, presses: int, monkeypatch: pytest.MonkeyPatch, capsys) -> None:

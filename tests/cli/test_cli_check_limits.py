@@ -169,6 +169,7 @@ def test_a_broken_custom_specification_gets_a_short_error(killpoint: Killpoint, 
     assert len(ended.err.splitlines()) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Sleeps", "Stubborn", "Once", "SleepsBefore", "SleepsReducing"])
 def test_the_timeout_stops_any_custom_specification(killpoint: Killpoint, name: str) -> None:
     began = time.monotonic()
@@ -229,6 +230,7 @@ def in_a_process_of_its_own(*arguments: str, given: str | None = None) -> tuple[
     return ended.returncode, ended.stdout, ended.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Counts", "Bare"])
 def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
     """A call into C that never looks up, and a bare `except:` in a loop."""

@@ -189,6 +189,7 @@ def test_ctrl_c_keeps_the_results_and_prints_a_resume_command(killpoint: Killpoi
     assert "23 schedules" in rest.out
 
 
+@pytest.mark.slow
 def test_ctrl_c_while_shrinking_saves_the_smallest_failure_so_far(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = killpoint("explore", REGISTER, "--seed", 3, "--json", "--out", "whole").document["failure"]
     assert isinstance(whole, dict)
@@ -237,6 +238,7 @@ class Busy(Scenario):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("times", "told"), [(1, "stopping after the run in progress; Ctrl-C again aborts\n"), (2, "aborted\n")])
 def test_ctrl_c_while_a_hosts_code_runs_is_heard(times: int, told: str) -> None:
     Path("pressed.py").write_text(PRESSED.format(times=times))
@@ -294,6 +296,7 @@ def test_an_endless_check_is_unknown_and_the_campaign_continues(killpoint: Killp
     assert ended.document["summary"]["properties"]["Endless"] == {"unknown": 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_one_hard_history_does_not_use_up_the_default_minute(killpoint: Killpoint, monkeypatch, jobs: int) -> None:
     monkeypatch.setattr("killpoint.cli.heartbeat.BRIEF", 0.01)
@@ -318,6 +321,7 @@ def test_signals_are_handled_as_before_afterwards() -> None:
     assert signal.getsignal(signal.SIGINT) is before
 
 
+@pytest.mark.slow
 def test_the_module_can_be_run(folder: Path) -> None:
     command = [sys.executable, "-m", "killpoint", "explore", "explore_scenarios.py:OneServer", "--examples", "3", "--json"]
     ended = subprocess.run(command, capture_output=True, text=True, cwd=folder, check=True)

@@ -35,6 +35,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
         return explore.run(options), capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("minute")
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytest.CaptureFixture[str], jobs: int) -> None:
@@ -89,6 +90,7 @@ def test_saved_failures_run_first(capsys: pytest.CaptureFixture[str]) -> None:
     assert (again["file"], again["found_at"]) == (str(path), None)
 
 
+@pytest.mark.slow
 def test_saved_failures_with_excluded_faults_are_skipped(capsys: pytest.CaptureFixture[str]) -> None:
     saved()
     _, out = explored(capsys, REGISTER, "--seed", "8", "--faults", "pause")

@@ -160,6 +160,7 @@ def test_a_kill_between_truncation_and_write_is_blamed_on_the_update_in_place(re
     assert list(reports('install("state", "old")\ninstall("state", "new")', holds)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("main", "expected"),
     [

@@ -169,6 +169,7 @@ def test_the_resume_step_applies_only_to_the_saved_run() -> None:
     assert finding.next_step(codec.Filed(record.schedule, None, {finding.STEP: "7"}), record) == 0
 
 
+@pytest.mark.slow
 def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     record = failing()
     left = finding.save(record, Forgetful, tmp_path, "TestForgetful")

@@ -79,6 +79,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     assert "vacuous" not in options.notes
 
 
+@pytest.mark.slow
 def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1))
     lines = str(failed).splitlines()
@@ -114,6 +115,7 @@ def test_the_seed_decides_what_is_drawn() -> None:
     assert found(2, "c") != first
 
 
+@pytest.mark.slow
 def test_a_failure_that_is_known_fails_at_once_and_again() -> None:
     kind = machine(ReplicatedRegister)
     first = failure(kind, ExploreOptions(seed=1))
@@ -122,6 +124,7 @@ def test_a_failure_that_is_known_fails_at_once_and_again() -> None:
     assert f"Has failed before: {first.path}; noise 0:" in str(again)
 
 
+@pytest.mark.slow
 def test_a_failure_saved_by_the_command_line_fails_the_test_too() -> None:
     path = save(stale_read(), ReplicatedRegister, Path(".killpoint"), ReplicatedRegister.label())
     failed = failure(machine(ReplicatedRegister), ExploreOptions(examples=1, test="TestStale"))
@@ -172,6 +175,7 @@ def test_the_corpus_is_replayed_before_anything_is_explored() -> None:
     assert outcome(machine(OneServer), ExploreOptions(corpus=Path("corpus"), examples=3)).wasSuccessful()
 
 
+@pytest.mark.slow
 def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replayed() -> None:
     record = stale_read()
     other = msgspec.structs.replace(record, schedule=record.schedule.replace(scenario="other.py:ReplicatedRegister"))
@@ -212,6 +216,7 @@ def test_a_replay_that_fails_differently_reports_the_change() -> None:
     assert "Replayed (it failed differently when it was saved: NoCrash): x.json" in str(failed)
 
 
+@pytest.mark.slow
 def test_a_mutant_is_explored_and_its_schedules_are_its_own() -> None:
     failed = failure(machine(OneServer, mutant="deaf"), ExploreOptions(seed=5))
     assert codec.read(failed.path, OneServer).schedule.mutant == "deaf"

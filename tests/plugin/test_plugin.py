@@ -85,6 +85,7 @@ def failing_line(result: pytest.RunResult) -> tuple[str, str]:
     return found[1], found[2]
 
 
+@pytest.mark.slow
 def test_a_failure_has_a_replay_command_and_no_traceback(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1")
     result.assert_outcomes(failed=1, passed=1)
@@ -101,6 +102,7 @@ def test_a_failure_has_a_replay_command_and_no_traceback(project: pytest.Pyteste
     assert "Replayed: .killpoint/TestRegister-" in again.stdout.str()
 
 
+@pytest.mark.slow
 def test_replay_commands_are_shown_even_without_tracebacks(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1", "--tb=no")
     assert "Linearizable" not in result.stdout.str().partition("short test summary")[0]
@@ -198,6 +200,7 @@ def test_machines_are_marked_and_selected_by_invariants(project: pytest.Pytester
         result.stdout.fnmatch_lines(["test_example.py::TestRegister::runTest", "1/2 tests collected*"])
 
 
+@pytest.mark.slow
 def test_properties_of_the_report_hold_schedule_and_command(project: pytest.Pytester) -> None:
     with (project.path / "conftest.py").open("a") as file:
         file.write(PRINTING)
@@ -300,6 +303,7 @@ def test_a_property_that_raises_shows_the_seed_without_the_header(project: pytes
     assert "--killpoint-seed=41 reproduces it" in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_the_corpus_is_replayed_first_wherever_it_lies(project: pytest.Pytester) -> None:
     _, option = failing_line(project.runpytest_inprocess("--killpoint-seed=1"))
     found = project.path / option.partition("=")[2]

@@ -56,6 +56,7 @@ def pasted(folder: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> type[Sce
     return find_scenario(f"{path}:Store")
 
 
+@pytest.mark.slow
 def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = pasted(tmp_path, monkeypatch, EXAMPLE)
     record = search(store, seed=0, examples=100)
@@ -69,10 +70,12 @@ def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, mon
     assert any(isinstance(action, Inject) and isinstance(action.fault, PowerLoss) for action in actions)
 
 
+@pytest.mark.slow
 def test_the_fix_of_the_example_removes_it(corrected: type[Scenario]) -> None:
     assert search(corrected, seed=0, examples=100) is None
 
 
+@pytest.mark.slow
 def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_write(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -54,6 +54,7 @@ def test_the_wheel_is_described(distribution: Path) -> None:
         assert any(name.endswith("licenses/LICENSE") for name in archive.namelist())
 
 
+@pytest.mark.slow
 def test_the_source_distribution_holds_files_and_no_links(distribution: Path) -> None:
     (path,) = distribution.glob("*.tar.gz")
     with tarfile.open(path) as archive:

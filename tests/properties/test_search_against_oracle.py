@@ -149,6 +149,7 @@ def assert_linearization(specification: Specification, order: "list[Operation] |
     assert len({one.id for one in order}) == len(order)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", ["register", "cas", "mutex"])
 def test_search_agrees_where_most_clients_crash(which: str) -> None:
     """Use longer and wider histories that are half pending, to exercise the pruning of pending operations."""

@@ -67,6 +67,7 @@ def test_a_noisy_run_is_the_quiet_one_with_its_noise_as_overrides(kind, seed):
     assert max((Counter(override.key for override in noisy.noise)).values(), default=1) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(effort(8, 20)))
 def test_overrides_reproduce_generated_runs_of_the_issuance_cluster(number):
     schedule = generate(CivicTrust, 11, number)

@@ -143,6 +143,7 @@ def test_settle_gives_up_on_a_world_that_never_falls_silent():
         assert world.now == pytest.approx(1.0)
 
 
+@pytest.mark.slow
 def test_time_never_goes_back():
     with three(7) as world:
         last = -math.inf

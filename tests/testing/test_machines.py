@@ -95,6 +95,7 @@ def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
 # -- own rules and invariants -----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failure_is_shrunk_and_replayed():
     class NeverCut(machine(Correct)):
         fixed = False
@@ -320,6 +321,7 @@ def test_by_default_a_test_runs_its_minimum_and_continues_while_there_is_time(mo
     assert count(run_test(machine(Correct))) == expected
 
 
+@pytest.mark.slow
 def test_a_failure_beyond_the_minimum_names_the_number_of_schedules_that_repeats_it(monkeypatch):
     monkeypatch.setattr("killpoint.testing.config.PROFILES", {"default": 1})
     late = next(number for number in range(20) if generate(StaleReads, number, 0).actions and passes_first(number))
@@ -330,6 +332,7 @@ def passes_first(number):
     return Cluster.from_schedule(StaleReads, generate(StaleReads, number, 0), check=False)._finish().failure is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "decorated", "derandomize", "expected"),
     [
@@ -397,6 +400,7 @@ def test_a_nemesis_is_chosen_by_the_machine_or_the_option():
 # -- @given -----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_given_shrinks_a_drawn_schedule_and_saves_only_the_last():
     @seed(1)
     @own(deadline=None, phases=[Phase.generate, Phase.shrink], report_multiple_bugs=False)

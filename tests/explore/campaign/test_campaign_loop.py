@@ -99,6 +99,7 @@ def test_a_shrunk_schedule_replays_to_the_record_it_came_with() -> None:
     assert run(shrunk.schedule, ReplicatedRegister).digest == shrunk.record.digest
 
 
+@pytest.mark.slow
 def test_shrinking_twice_gives_the_same_schedule() -> None:
     one, other = first_shrunk(2), shrink(ReplicatedRegister, first_failure(2))
     assert one.schedule == other.schedule
@@ -246,6 +247,7 @@ class Hasty(OneServer):
     faults = faults.kills()
 
 
+@pytest.mark.slow
 def test_a_fault_that_needed_noise_is_retimed_without_it() -> None:
     actions = (Call(0.0, "c1", "write", {"value": 1}), Inject(0.0525, Kill(target="n1", duration=0.1)), Call(1.0, "c1", "read"))
     late = MessageNoise("c1", "n1", 1, 0.0, 0, delay=0.05)

@@ -35,6 +35,7 @@ def test_a_script_that_loses_an_entry_fails_and_its_schedule_replays(written: Wr
     assert not list(Path(".killpoint").glob("*unshrunk*"))
 
 
+@pytest.mark.slow
 def test_a_resumed_sweep_gives_the_same_table(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     script = written("quiet", "def main():\n    for n in range(3):\n        open('f', 'a').write('x')\ndef check(): pass\n")
     whole = json.loads(told(capsys, "quiet.py", "--json")[1])

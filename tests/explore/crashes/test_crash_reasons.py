@@ -86,6 +86,7 @@ def test_reasons_beyond_the_limit_are_listed(written: Written, capsys: pytest.Ca
     assert "and 1 more, which --json lists" in out
 
 
+@pytest.mark.slow
 def test_kills_alone_find_only_the_second_reason(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("two", TWO_BUGS)
     assert main(["crashes", "two.py", "--kinds", "kill", "--json"]) == 1

@@ -44,6 +44,7 @@ def test_noise_duplicates_messages(written: Written) -> None:
     assert record.failure.name == "Linearizable(KeyValue)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("again", [False, True])
 def test_forked_runs_equal_replays_from_the_start(written: Written, again: bool) -> None:
     scenario = written("store", WRONG)

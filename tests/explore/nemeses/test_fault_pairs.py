@@ -7,6 +7,7 @@ from itertools import pairwise
 from random import Random
 from typing import ClassVar
 
+import pytest
 import trio
 from explore_scenarios import OneServer, Rough
 
@@ -197,6 +198,7 @@ class Leased(Scenario):
         pass
 
 
+@pytest.mark.slow
 def test_a_lease_that_is_counted_from_the_answer_is_found() -> None:
     record = search(Leased, seed=0, examples=100)
     assert record is not None

@@ -3,6 +3,7 @@
 from math import inf
 from random import Random
 
+import pytest
 import trio
 from explore_scenarios import OneServer
 
@@ -59,6 +60,7 @@ class BriefMemory(OneServer):
         await client.request("n1", ("write", value), timeout=1.0)
 
 
+@pytest.mark.slow
 def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_how_late():
     record = search(BriefMemory, seed=0, examples=200)
     small = shrink(BriefMemory, record).schedule

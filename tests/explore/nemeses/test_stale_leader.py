@@ -153,5 +153,6 @@ def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
     assert run(small.schedule, Replicated).failure is None
 
 
+@pytest.mark.slow
 def test_a_new_leader_that_takes_the_log_of_the_latest_view_survives():
     assert [schedule for schedule in rivalries(Replicated, 300) if run(schedule, Replicated).failure is not None] == []

@@ -32,6 +32,7 @@ def proposed(schedule, scenario, number=0):
     return [population.propose()[1] for _ in range(200)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "schedule",
     [
@@ -98,6 +99,7 @@ def test_a_run_that_skips_the_calm_phase_fails_exactly_as_the_whole_run():
     assert _run_until_recovery(schedule.replace(actions=(WRITE, READ)), Forgetful) is None
 
 
+@pytest.mark.slow
 def test_a_chain_of_kills_from_which_none_can_be_deleted_becomes_readable():
     scenario, sent = find_scenario("civictrust"), Boundary("leader", "raft-after-send")
     kills = [

@@ -132,6 +132,7 @@ def failures(scenario, count, first=0):
             yield number, record.failure.name
 
 
+@pytest.mark.slow
 def test_the_journal_satisfies_every_property():
     assert list(failures(Replicated, effort(6, 1_000))) == []
 
@@ -156,6 +157,7 @@ class WithoutOrder(Journal):
     storage_class = CutsFirst
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("broken", "found_by", "first"),
     [(WithoutSessions, "NoDuplicates(listing)", 7), (WithoutOrder, "NoCrash", 14)],  # where it was found first, to be quick

@@ -35,6 +35,7 @@ def with_log(kind):
     return type(f"With{kind.__name__}", (Engine,), {"log_type": kind})
 
 
+@pytest.mark.slow
 def test_segments_follow_each_other_under_crashes():
     assert crash_everywhere(with_log(ShortLog), keep=EVERY_WAY) > 50
 
@@ -104,6 +105,7 @@ class WithReplay(Engine):
     recovery_type = ReplaysTheLastAgain
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "engine",
     [*map(with_log, (AnswersBeforeFsync, TwoRecords, CutsBeforeArchiving, TrustsLeftovers)), LabelsTooOld, WithReplay],

@@ -191,6 +191,7 @@ def test_every_kind_of_anomaly_has_a_meaning() -> None:
     assert told["G-single-realtime"] == "a transaction missed a write that came before it, if real time counts"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
 def test_levels_reported_as_standing_do_hold(workload: str) -> None:
     """This holds whichever level was requested."""

@@ -31,6 +31,7 @@ def told(operations: list[Operation]) -> str:
     return "\n".join(f"{one.invoked}-{one.completed} {one.describe()}" for one in operations)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_weak_levels_agree_with_every_commit_order(workload: str, crashes: bool) -> None:

@@ -71,6 +71,7 @@ def long_history(returns: int) -> list[Operation]:
     return [*operations, operation(last, "write", 0, None, (at, at + 1)), operation(last + 1, "read", None, 3, (at + 2, at + 3))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 5, 7])
 def test_the_read_that_nothing_explains_is_named_and_not_one_before_it(seed: int) -> None:
     """Lookahead stops the search a few returns before the bad read.  Segments refute these four histories."""

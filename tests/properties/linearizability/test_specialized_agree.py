@@ -89,6 +89,7 @@ def test_specialized_checker_search_and_oracle_agree(which: str, crashes: bool) 
     assert method(kind.specification).startswith("by ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", ["cas", "queue", "stack", "priority queue", "counter", "store", "store of appends"])
 def test_longer_histories_are_compared_with_the_search(which: str) -> None:
     kind = KINDS[which]

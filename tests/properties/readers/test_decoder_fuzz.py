@@ -86,6 +86,7 @@ def mutate(source: random.Random, data: bytes) -> bytes:
     return data
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", READERS)
 def test_readers_raise_only_read_errors(which: str) -> None:
     read, seeds = READERS[which]

@@ -156,6 +156,7 @@ async def spins_in_a_child(host):
         nursery.start_soon(spins, host)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "line"),
     [
