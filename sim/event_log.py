@@ -49,7 +49,7 @@ class EventLog:
 
     def __init__(self, world: _World, *, trace: bool) -> None:
         self.world = world
-        self._escapes: set[tuple[str, int, str, str]] = set()
+        self._escapes: set[tuple[str, int, str]] = set()
         self.index = 0
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
@@ -180,8 +180,8 @@ class EventLog:
         return self.emit(kind, host, cause, detail)
 
     def escaped(self, machine: Machine, what: str, where: str) -> None:
-        """Record that a program reached the real system through audit event `what`, once per incarnation and source line."""
-        place = machine.name, machine.incarnation, what, where
+        """Record that a program reached the real system through the call `what`, once per incarnation and source line."""
+        place = machine.name, machine.incarnation, where
         if place not in self._escapes:
             self._escapes.add(place)
             self.emit("escape", machine.name, None, {"what": what, "where": where})

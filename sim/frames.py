@@ -14,7 +14,8 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any
 
-__all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker", "is_program"]
+__all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker"]
+__all__ += ["is_installed", "is_program"]
 
 _HERE = Path(__file__)
 _OURS = tuple(f"{top.as_posix()}/{name}/" for top in (_HERE.parents[1], _HERE.resolve().parents[1]) for name in ("sim", "real"))
@@ -29,6 +30,11 @@ def is_program(filename: str) -> bool:
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False
     return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+
+
+def is_installed(filename: str) -> bool:
+    """Return True if the file belongs to an installed package."""
+    return "/site-packages/" in filename or "/dist-packages/" in filename
 
 
 def is_checker(filename: str) -> bool:

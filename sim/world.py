@@ -436,8 +436,12 @@ class World:
 
     def exit_now(self, machine: Machine, why: str) -> None:
         """Record that a program ended its process abruptly, and stop the host."""
+        self.crash_now(machine, "Exit", why, "", ())
+
+    def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
+        """Record a crash and stop the host, even in the middle of its slice.  Do nothing for a dead host."""
         if machine.alive:
-            self.crash(machine, "Exit", why, "", ())
+            self.crash(machine, error, message, where, lines)
             self._stop(machine)
 
     def _handle_slice_error(self, machine: Machine, engine: Engine | ThreadEngine, error: BaseException) -> None:

@@ -5,8 +5,8 @@ none.  An audit event during a host's code therefore comes from a C extension or
 code is not an escape.
 
 By default an escape raises an error before the call takes effect.  With the `warn` policy the call proceeds and is recorded once per source
-line.  `foreign.py` reports calls through `ctypes` in the same way.  A C extension that uses files, clocks or entropy directly raises no
-event, so only the determinism check can find it.
+line.  `foreign.py` reports calls through `ctypes` in the same way, and `c_calls.py` those of C code.  Only the determinism check can find C
+code that reads real clocks or entropy.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ from __future__ import annotations
 import errno
 import os
 import sys
+import traceback
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from ..frames import is_program
+from ..frames import is_installed, is_program
 from ..runtime import debugging
 from ..sqlite.interception import VFS_PREFIX
 from . import current as running
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["POLICIES", "VARIABLE", "EscapeError", "report", "watch"]
+__all__ = ["POLICIES", "VARIABLE", "WRITING", "EscapeError", "is_importing_package", "raise_after_c_call", "report", "stop_host", "watch"]
 
 POLICIES = ("error", "warn")
 
@@ -55,7 +57,9 @@ _WATCHED = _EVENTS | debugging.EVENTS
 _INSTEAD = {"sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk"}
 """Advice to append to the error, by audit event."""
 
-_WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
+WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
+"""The flags with which `open` can change a file."""
+
 _installed: list[bool] = []
 
 
@@ -104,7 +108,7 @@ def _is_harmless(event: str, arguments: tuple[Any, ...]) -> bool:
         return True  # bytecode caches
     if event == "open":
         path, _, flags = arguments
-        return isinstance(path, int) or (isinstance(flags, int) and not flags & _WRITING and is_code(path))
+        return isinstance(path, int) or (isinstance(flags, int) and not flags & WRITING and is_code(path))
     return event == "sqlite3.connect" and (str(arguments[0]) == ":memory:" or f"vfs={VFS_PREFIX}" in str(arguments[0]))
 
 
@@ -112,9 +116,52 @@ def _is_package_import(frame: FrameType | None) -> bool:
     """Return True if the call is in the body of an installed module.  That runs once per process, as if it were imported before the run."""
     while frame is not None and frame.f_globals.get("__name__") in ("os", "collections.abc"):  # the methods of `os.environ`
         frame = frame.f_back
-    if frame is None or frame.f_code.co_name != "<module>":
+    return frame is not None and _is_package_body(frame)
+
+
+def _is_package_body(frame: FrameType) -> bool:
+    return frame.f_code.co_name == "<module>" and is_installed(frame.f_code.co_filename)
+
+
+def _host_frames(caller: FrameType) -> list[FrameType]:
+    """Return the frames of the running host, innermost first.  The frames beyond them drive the world."""
+    frames = (frame for frame, _ in traceback.walk_stack(caller))
+    return list(takewhile(lambda frame: frame.f_globals.get("__name__") != "killpoint.sim.world", frames))
+
+
+def is_importing_package(caller: FrameType) -> bool:
+    """Return True if `caller` runs as part of the import of an installed module."""
+    return any(_is_package_body(frame) and frame.f_globals.get("__name__") != "__main__" for frame in _host_frames(caller))
+
+
+def stop_host(machine: Machine, function: str, argument: str, advice: str, caller: FrameType) -> bool:
+    """Handle an escape of C code that `caller` has called.  Return False if the policy allows it.
+
+    Otherwise record a crash and stop the host, because the library may hide the failure of its call.
+    """
+    frames = [frame for frame in _host_frames(caller) if is_program(frame.f_code.co_filename)]
+    own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
+    where = _user_location(own)
+    if _is_allowed():
+        machine.world.escaped(machine, function, where)
         return False
-    return "/site-packages/" in frame.f_code.co_filename or "/dist-packages/" in frame.f_code.co_filename
+    error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
+    with running.outside():
+        lines = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames)).format()
+    machine.world.crash_now(machine, "EscapeError", str(error), where, [*map(str.rstrip, lines), f"EscapeError: {error}"])
+    raise_after_c_call(caller, error)
+    return True
+
+
+def raise_after_c_call(caller: FrameType, error: BaseException) -> None:
+    """Raise `error` at the next call or return of `caller`.  If the program went on, it could block in C, where nothing interrupts it."""
+
+    def profile(frame: FrameType, event: str, _argument: object) -> None:
+        if frame is caller or (event == "call" and frame.f_back is caller and frame.f_globals.get("__package__") != __package__):
+            sys.setprofile(None)
+            raise error
+
+    sys.setprofile(profile)
 
 
 def _is_below(folder: str | None, path: object) -> bool:
@@ -124,13 +171,18 @@ def _is_below(folder: str | None, path: object) -> bool:
 def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
     where = _user_location(sys._getframe(2))
-    if os.environ.get(VARIABLE, POLICIES[0]) != "warn":
-        how = f"`--escapes warn`, or {VARIABLE}=warn, allows it"
-        instead = _INSTEAD.get(event, "")
-        raise EscapeError(
-            f"{what}: this call escapes from the simulated host {machine.name}{instead} ({how}; the run is then not repeatable)"
-        )
+    if not _is_allowed():
+        raise EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
     machine.world.escaped(machine, event, where)
+
+
+def _is_allowed() -> bool:
+    return os.environ.get(VARIABLE, POLICIES[0]) == "warn"
+
+
+def _explain(machine: Machine, call: str, advice: str) -> str:
+    how = f"`--escapes warn`, or {VARIABLE}=warn, allows it"
+    return f"{call}: this call escapes from the simulated host {machine.name}{advice} ({how}; the run is then not repeatable)"
 
 
 def _user_location(frame: FrameType | None) -> str:

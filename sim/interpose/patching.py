@@ -30,9 +30,9 @@ from ..runtime.trio_parts import SLEEPING
 from ..runtime.trio_sockets import MODULES, TrioSocket, make
 from ..sqlite import interception
 from ..threaded.threading_api import IDENTITY
+from . import c_calls, escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, times
 from . import current as running
 from . import dns as names
-from . import escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, times
 from . import file_locks as locks
 from . import unsupported as refusals
 from .signals import Handlers
@@ -164,6 +164,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     (mmap, "mmap", _dispatch_class(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
     *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
     *foreign.REPLACED,
+    *c_calls.REPLACED,
     *((module, name, _dispatch(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
     *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
     (os, "_exit", _dispatch(os._exit, refusals.exit_now)),
@@ -217,7 +218,7 @@ def _rebind_captured_functions() -> None:
 
 _rebind_captured_functions()
 
-_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES)
+_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES, c_calls.HOOKS)
 
 
 _BY_IDENTITY = {
@@ -247,6 +248,7 @@ def rebind_imported_names() -> None:
         if type(names) is dict:
             dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
             foreign.guard_all(list(names.values()))
+            c_calls.guard_cffi(names)
             for key, value in list(names.items()):
                 found = _BY_IDENTITY.get(id(value))
                 if found is not None and found[0] is value:

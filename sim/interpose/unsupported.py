@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
-from ..frames import is_program
+from ..frames import is_installed, is_program
 from ..fs.process import files_of
 from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
 from . import current as running
@@ -43,7 +43,7 @@ def describe_caller() -> str:
         if is_program(frame.f_code.co_filename):
             places.append(f" ({frame.f_code.co_filename}:{frame.f_lineno})")
         frame = frame.f_back
-    own = (place for place in places if "/site-packages/" not in place and "/dist-packages/" not in place)
+    own = (place for place in places if not is_installed(place))
     return next(own, places[0] if places else "")
 
 

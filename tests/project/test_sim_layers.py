@@ -18,7 +18,7 @@ TYPE_ONLY_UPWARD = {
         "interpose.memory_maps", "interpose.metadata", "interpose.mutexes", "interpose.patching", "interpose.polling", "interpose.posix",
         "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address", "kernel.socket",
         "kernel.stack", "kernel.waiting", "runtime.stacks", "runtime.trio_sockets", "runtime.watchdog", "sqlite.vfs",
-        "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine",
+        "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine", "interpose.c_calls",
     ],
     "world": [
         "apps.process", "faults.cancellation", "faults.preemption",
