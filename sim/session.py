@@ -37,6 +37,7 @@ from .noise import NoiseSource
 from .operations import execute_operation, execute_without_trio
 from .payload import copy_values, encode_recorded
 from .record import ENDED, Record, Statistics, Strike
+from .runtime.trio_deadlocks import check_trio_tasks
 from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
@@ -532,8 +533,12 @@ class Session:
 
     def _check_deadlocks(self) -> None:
         for machine in self.world.machines.values():
-            if isinstance(machine.engine, ThreadEngine) and not self.stopped:
+            if self.stopped or machine.engine is None:
+                continue
+            if isinstance(machine.engine, ThreadEngine):
                 check_at_end(machine.engine)
+            else:
+                check_trio_tasks(machine, machine.engine)
 
     def _final(self, desk: _ClientState, spec: OperationSpec) -> None:
         if self._call(Call(self.world.now, desk.machine.name, spec.name)):

@@ -11,7 +11,7 @@ A killed host's generator is never resumed, so none of its cleanup code runs.  T
 trio's current batch of runnable tasks.  It receives that list when trio asks its random generator to shuffle it, which is also where task
 order is decided.
 
-**Only this module, `trio_parts.py` and `trio_sockets.py` use private names of trio.**  `tests/sim/runtime/test_trio_driver.py` reports any
+**Only the modules named `trio_*.py` use private names of trio.**  `tests/sim/runtime/test_trio_driver.py` reports any
 that change.  Checked against trio 0.35.
 """
 
@@ -162,9 +162,10 @@ class Engine:
         halted: Whether the host was stopped during its slice.
         poisoned: Whether that stop is permanent.
         finished: Whether the main task has ended.  `error()` returns its exception, if any.
+        deadlocked: Whether a deadlock has been reported.
     """
 
-    __slots__ = ("_deadlines", "_generator", "_idle_at", "_runner", "clock", "finished", "halted", "poisoned", "started")
+    __slots__ = ("_deadlines", "_generator", "_idle_at", "_runner", "clock", "deadlocked", "finished", "halted", "poisoned", "started")
 
     def __init__(self, program: Callable[[], Awaitable[None]], clock: HostClock) -> None:
         wakeup = ParkedWakeup()
@@ -183,7 +184,7 @@ class Engine:
         )
         self._runner.postponed = _postponed
         self.clock = clock
-        self.finished = False
+        self.finished = self.deadlocked = False
         self.poisoned = False
         self.halted = False
         self.started = False

@@ -13,15 +13,15 @@ Cost: the length of the chain of holders for each blocking wait, and a look at a
 from __future__ import annotations
 
 import asyncio
-import dis
 import sys
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from math import inf
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
-from ..frames import await_chain, is_program
+from ..frames import await_chain
+from ..runtime.wait_cycles import Wait, calls_release, find_cycle, is_plain_lock, report_cycle
 from .context import here
 
 if TYPE_CHECKING:
@@ -30,19 +30,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ASYNCIO_LOCK_METHODS", "check_at_end", "check_new_wait"]
 
-_FRAMES = 8
-"""The number of frames shown for each waiter."""
-
 _acquire = asyncio.Lock.acquire
-
-
-class _Wait(NamedTuple):
-    """`waiter` cannot go on before `blocker` does.  `lock` is None for a join.  `frames` is the waiter's stack, the outermost first."""
-
-    waiter: Any
-    blocker: Any
-    lock: object
-    frames: Sequence[FrameType]
 
 
 def check_new_wait(thread: SimThread) -> None:
@@ -63,41 +51,15 @@ def check_at_end(engine: ThreadEngine) -> None:
     """Report a cycle of threads or tasks that has outlasted the run."""
     threads = {thread: list(_lasting_thread_waits(thread)) for thread in engine.threads if thread.parked and thread.deadline == inf}
     tasks = {task: list(_task_waits(task)) for task in list(engine.asyncio_tasks.values()) if not task.done()}
-    if _find_cycle(tasks):
+    if find_cycle(tasks):
         for task in _tasks_with_timeouts(list(tasks)):
             tasks.pop(task, None)
-    cycle = _find_cycle(threads) or _find_cycle(tasks)
+    cycle = find_cycle(threads) or find_cycle(tasks)
     if cycle:
         _report(engine, cycle)
 
 
-def _find_cycle(waits: dict[Any, list[_Wait]]) -> list[_Wait]:
-    """Return one cycle, or an empty list.  Waiters that lead to no cycle are peeled off first."""
-    while True:
-        left = {waiter: kept for waiter, edges in waits.items() if (kept := [wait for wait in edges if wait.blocker in waits])}
-        if len(left) == len(waits):
-            break
-        waits = left
-    path: dict[Any, _Wait] = {}
-    waiter = next(iter(left), None)
-    while waiter is not None and waiter not in path:
-        path[waiter] = left[waiter][0]
-        waiter = path[waiter].blocker
-    return list(path.values())[list(path).index(waiter) :] if path else []
-
-
-def _calls_release(frames: Iterable[FrameType]) -> bool:
-    """Return True if one of the functions calls a method `release`.  Passing `lock.release` to another thread does not count."""
-    steps = (step for frame in frames if is_program(frame.f_code.co_filename) for step in dis.get_instructions(frame.f_code))
-    return any(step.argval == "release" and (step.opname == "LOAD_METHOD" or "self" in step.argrepr) for step in steps)
-
-
 # -- threads ----------------------------------------------------------------------------------------
-
-
-def _is_plain_lock(resource: object) -> bool:
-    """Return True for a lock that any thread may release.  `interpose/mutexes.py` has classes of its own, so the type does not show it."""
-    return hasattr(resource, "acquire") and not hasattr(resource, "_is_owned")
 
 
 def _blocker(thread: SimThread) -> SimThread | None:
@@ -111,26 +73,26 @@ def _blocker(thread: SimThread) -> SimThread | None:
 
 def _certain_blocker(thread: SimThread) -> SimThread | None:
     blocker = _blocker(thread)
-    if blocker is not None and _is_plain_lock(thread.waiting_for):
+    if blocker is not None and is_plain_lock(thread.waiting_for):
         # In `with lock: lock.acquire()` a thread can wait for another one's release.  A second `with` cannot be meant that way.
         scoped = thread.engine.held[thread.waiting_for].scoped
         return blocker if scoped and (blocker is not thread or thread.entering) else None
     return blocker
 
 
-def _thread_wait(thread: SimThread, frames: Sequence[FrameType]) -> _Wait | None:
+def _thread_wait(thread: SimThread, frames: Sequence[FrameType]) -> Wait | None:
     blocker = _blocker(thread)
-    return None if blocker is None else _Wait(thread, blocker, None if blocker is thread.waiting_for else thread.waiting_for, frames)
+    return None if blocker is None else Wait(thread, blocker, None if blocker is thread.waiting_for else thread.waiting_for, frames)
 
 
-def _lasting_thread_waits(thread: SimThread) -> Iterator[_Wait]:
+def _lasting_thread_waits(thread: SimThread) -> Iterator[Wait]:
     wait = _thread_wait(thread, thread.frames())
     if wait is None:
         return
-    if not _is_plain_lock(wait.lock) or thread.engine.held[wait.lock].scoped:
+    if not is_plain_lock(wait.lock) or thread.engine.held[wait.lock].scoped:
         yield wait
     elif wait.blocker is not thread:
-        if _calls_release(wait.blocker.frames()) or _nothing_can_run(thread.engine):
+        if calls_release(wait.blocker.frames()) or _nothing_can_run(thread.engine):
             yield wait
     elif not any(frame.f_code.co_qualname == "Condition.wait" for frame in wait.frames) and _nothing_can_run(thread.engine):
         yield wait
@@ -176,17 +138,17 @@ def _awaited_tasks(task: Any) -> list[Any]:
     return [each for each in awaited if hasattr(each, "get_coro") and not each.done()]
 
 
-def _task_waits(task: Any) -> Iterator[_Wait]:
+def _task_waits(task: Any) -> Iterator[Wait]:
     if task._fut_waiter is None or task._fut_waiter.done():
         return
     frames = _task_frames(task)
     if not frames or frames[-1].f_code is not _acquire.__code__:
-        yield from (_Wait(task, other, None, frames) for other in _awaited_tasks(task))
+        yield from (Wait(task, other, None, frames) for other in _awaited_tasks(task))
         return
     lock = frames[-1].f_locals["self"]
     holder = lock._killpoint_holder() if lock.locked() and hasattr(lock, "_killpoint_holder") else None
-    if holder is not None and (lock._killpoint_scoped or (holder is not task and _calls_release(_task_frames(holder)))):
-        yield _Wait(task, holder, lock, frames)
+    if holder is not None and (lock._killpoint_scoped or (holder is not task and calls_release(_task_frames(holder)))):
+        yield Wait(task, holder, lock, frames)
 
 
 def _tasks_with_timeouts(tasks: Sequence[Any]) -> list[Any]:
@@ -205,45 +167,7 @@ def _tasks_with_timeouts(tasks: Sequence[Any]) -> list[Any]:
     return found
 
 
-# -- the report -------------------------------------------------------------------------------------
-
-
-def _report(engine: ThreadEngine, cycle: Sequence[_Wait]) -> None:
-    """Record a crash whose message has a line for each wait, followed by the waiter's stack."""
-    if engine.deadlocked:
-        return
-    engine.deadlocked = True
-    lines = []
-    for wait in cycle:
-        blocker = "itself" if wait.blocker is wait.waiter else _name_waiter(wait.blocker)
-        reason = f"{blocker} to end" if wait.lock is None else f"{_name_lock(wait)}, held by {blocker}"
-        lines.append(f"{_name_waiter(wait.waiter)} waits for {reason}")
-        own = [frame for frame in reversed(wait.frames) if is_program(frame.f_code.co_filename)]
-        lines += [f"    at {frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}" for frame in own[:_FRAMES]]
-    engine.world.crash(engine.machine, "Deadlock", "\n".join(lines), "", ())
-
-
-def _name_waiter(waiter: Any) -> str:
-    return f"task {waiter.get_name()}" if hasattr(waiter, "get_coro") else f"thread {waiter.name}"
-
-
-def _name_lock(wait: _Wait) -> str:
-    """Return the type of a lock, with the name under which the waiter's code knows it."""
-    kind = "asyncio.Lock" if isinstance(wait.lock, asyncio.Lock) else "Lock" if _is_plain_lock(wait.lock) else "RLock"
-    for frame in reversed(wait.frames):
-        if is_program(frame.f_code.co_filename):
-            used = frame.f_code.co_names
-            variables = {name: frame.f_globals[name] for name in used if name in frame.f_globals} | dict(frame.f_locals)
-            attributes = {f"{name}.{field}": _attributes(value).get(field) for name, value in variables.items() for field in used}
-            for name, value in (variables | attributes).items():
-                if value is wait.lock:
-                    return f"{kind} `{name}`"
-    return f"an unnamed {kind}"
-
-
-def _attributes(value: object) -> Any:
-    """Return the instance attributes of an object without calling its `__getattr__`."""
-    try:
-        return object.__getattribute__(value, "__dict__")
-    except (AttributeError, TypeError):
-        return {}
+def _report(engine: ThreadEngine, cycle: Sequence[Wait]) -> None:
+    if not engine.deadlocked:
+        engine.deadlocked = True
+        report_cycle(engine.machine, cycle)

@@ -181,6 +181,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
     private = re.compile(r"\btrio\.(?:\w+\.)*_\w+|\bfrom trio\S* import [^\n]*\b_\w+")
     using = {named(path) for path in project_files() if named(path).endswith(".py") and private.search(path.read_text("utf-8"))}
     assert {name for name in using if not name.startswith("tests/")} == {
+        "sim/runtime/trio_deadlocks.py",
         "sim/runtime/trio_driver.py",
         "sim/runtime/trio_parts.py",
         "sim/runtime/trio_sockets.py",
