@@ -18,14 +18,15 @@ __all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", 
 __all__ += ["is_installed", "is_program"]
 
 _HERE = Path(__file__)
-_OURS = tuple(f"{top.as_posix()}/{name}/" for top in (_HERE.parents[1], _HERE.resolve().parents[1]) for name in ("sim", "real"))
+_RUNNERS = ("sim/", "real/", "explore/crashes/script.py")
+_OURS = tuple(f"{top.as_posix()}/{name}" for top in (_HERE.parents[1], _HERE.resolve().parents[1]) for name in _RUNNERS)
 _CHECKERS = Path(__file__).parent.parent.as_posix() + "/properties/"
 _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
 
 @cache
 def is_program(filename: str) -> bool:
-    """Return True unless the file belongs to the simulator, the real-process runner, trio, `outcome` or Python itself."""
+    """Return True unless the file belongs to the simulator, the runners of real processes and scripts, trio, `outcome` or Python itself."""
     name = filename.replace("\\", "/")
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False

@@ -26,10 +26,10 @@ SIMULATION = "the simulation itself"
 _HERE = Path(__file__)
 _ROOTS = tuple(top.as_posix() + "/" for top in (_HERE.parents[2], _HERE.resolve().parents[2]))
 _PARTS = {
-    "properties": "judging",
+    "properties": "the checkers",
     "sim": SIMULATION,
     "model": "",
-    **dict.fromkeys(("checking", "cli", "explore", "killpoint", "real", "report"), "exploring itself"),
+    **dict.fromkeys(("checking", "cli", "explore", "killpoint", "real", "report"), "the search itself"),
 }
 
 

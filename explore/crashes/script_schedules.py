@@ -22,13 +22,17 @@ from ...sim.schedule import Boundary, Inject, Schedule
 from .baseline import BaselineRun
 from .points import Point
 from .script import ENDED, Script
+from .script_engine import MAX_EVENTS
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
 __all__ = ["UNFINISHED", "draw_schedule", "is_unfinished", "refuse_nemesis"]
 
-UNFINISHED = "main() had not returned after one virtual second, so the rest of it was not tested.  Shorten its waits."
+UNFINISHED = (
+    "main() had not returned, so the rest of it was not tested.  "
+    f"It may take one virtual second on trio, and wait {MAX_EVENTS:,} times otherwise.  Shorten its waits, or make it end."
+)
 
 SECOND_FAULT = 0.25
 """The share of schedules with a second fault, which is injected at one of the next disk operations.  After a crash those are `check`'s."""

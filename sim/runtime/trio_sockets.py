@@ -157,12 +157,12 @@ def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # 
     """Create a socket on `machine`.
 
     Raises:
-        OSError: The family or type is known to the `socket` module, but is not simulated.
-        ValueError: The `socket` module does not know the family or type.
+        OSError: The family or type is not simulated.
     """
     blocking, type = not type & _NONBLOCK, type & ~(_NONBLOCK | _CLOEXEC)  # noqa: A001
     if family not in (stdlib.AF_INET, stdlib.AF_INET6) or type not in (stdlib.SOCK_STREAM, stdlib.SOCK_DGRAM):
-        kind = f"{stdlib.AddressFamily(family).name}, {stdlib.SocketKind(type).name}"
+        named = (family, stdlib.AddressFamily), (type, stdlib.SocketKind)
+        kind = ", ".join(next((member.name for member in members if member == value), str(value)) for value, members in named)
         raise OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {kind})")
     sock = SimSocket(machine, family, type, proto)
     if not blocking:

@@ -13,6 +13,8 @@ from crash_runs import JOURNAL, STORE, Written
 from killpoint import PropertyFailedError, check_crashes
 from killpoint.cli import main
 from killpoint.explore.catalog import find_scenario, module_of, refers_to
+from killpoint.sim.schedule import Schedule
+from killpoint.sim.session import run
 from killpoint.testing.errors import UndecidedError
 
 PAGE = (Path(__file__).parents[3] / "docs" / "how-to" / "crash-sweep.md").read_text(encoding="utf-8")
@@ -42,6 +44,13 @@ def test_explore_does_not_pass_a_script_whose_end_no_fault_reaches(written: Writ
     assert "Unknown: main() had not returned" in printed
     assert main(["explore", "slow.py", "--examples", "3", "--results", "found.db"]) == 3
     assert main(["explore", "slow.py", "--nemesis", "poisson"]) == 3
+
+
+def test_the_traceback_of_a_crashing_script_shows_only_its_own_frames(written: Written) -> None:
+    script = written("broken", "def main():\n    1 / 0\ndef check(): pass\n")
+    crash = next(event for event in run(Schedule("broken.py", 0), script).history if getattr(event, "kind", "") == "crash")
+    frame, _error = crash.detail["traceback"]
+    assert 'broken.py", line 2, in main' in frame
 
 
 @pytest.mark.slow

@@ -421,6 +421,7 @@ def test_datagrams_may_be_lost_and_carry_their_source():
     ("attempt", "sentence"),
     [
         (lambda: socket.socket(socket.AF_UNIX), "TCP and UDP sockets over IPv4 and IPv6, and no others"),
+        (lambda: socket.socket(9999), "asked for: 9999, SOCK_STREAM"),
         (lambda: socket.socket(fileno=0), "no descriptors of the operating system"),
         (lambda: socket.create_server(("", 1)).accept(), "would block the whole simulation"),
         (lambda: socket.create_connection(("example.com", 80)), "Name or service not known"),
