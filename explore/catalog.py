@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..sim.faults import chosen
 from ..sim.frames import innermost_user_frame
+from ..sim.mix import FaultMix
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, Script, is_script, load_script
 from .states import StateSpace
@@ -112,7 +113,10 @@ def with_faults(scenario: type[Scenario], names: str | None) -> type[Scenario]:
     Raises:
         FaultError: A name is unknown.
     """
-    return scenario if names is None else _variant(scenario, {"faults": chosen(names, scenario.cast()), "chosen_faults": True})
+    if names is None:
+        return scenario
+    own = scenario.faults if isinstance(scenario.faults, FaultMix) else None  # validation reports any other value
+    return _variant(scenario, {"faults": chosen(names, scenario.cast(), own), "chosen_faults": True})
 
 
 def with_persistence(scenario: type[Scenario], persistence: str | None) -> type[Scenario]:

@@ -17,7 +17,7 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Inject, MessageNoise
 from ..sim.session import run
 
-__all__ = ["stale_warning", "strike_notes"]
+__all__ = ["stale_warning", "strike_notes", "variant_warning"]
 
 STRUCK = "actions that struck"
 """The note in `made_by` that lists the positions of the injected faults, separated by spaces."""
@@ -62,7 +62,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
             missed.append("the messages that it drops, delays or duplicates are not sent at those times")
     if not missed:
         return None
-    listed = "; ".join(missed[:_LISTED]) + (f"; and {len(missed) - _LISTED} more" if len(missed) > _LISTED else "")
+    listed = _list_misses(missed)
     if not still_strikes:
         finding = f"This schedule no longer tests anything: it passes, but none of its faults is injected ({listed})."
     elif noted is None:
@@ -75,6 +75,20 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
     return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
 
 
+def variant_warning(filed: Filed, record: Record) -> str | None:
+    """Return a warning if a saved schedule passes with another mutant, or without one, while some of its faults are not injected."""
+    noted, struck = filed.made_by.get(STRUCK), _struck(record)
+    faults = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)]
+    missed = [_describe_miss(record, place) for place in faults if place not in struck and (noted is None or str(place) in noted.split())]
+    if record.failure is not None or not missed:
+        return None
+    return f"This pass shows little, because faults of the schedule are not injected ({_list_misses(missed)}). Explore this variant too."
+
+
+def _list_misses(missed: list[str]) -> str:
+    return "; ".join(missed[:_LISTED]) + (f"; and {len(missed) - _LISTED} more" if len(missed) > _LISTED else "")
+
+
 def _struck(record: Record) -> set[int]:
     return {strike.action for strike in record.strikes if strike.struck}
 
@@ -82,7 +96,7 @@ def _struck(record: Record) -> set[int]:
 def _describe_miss(record: Record, place: int) -> str:
     what = " ".join(action_text(record.schedule.actions[place])).strip()
     strike = next((strike for strike in record.strikes if strike.action == place), None)
-    return f"{what} {'was not injected' if strike is None else idle_text(strike.effect, strike.detail)}"
+    return f"{what}: {'was not injected' if strike is None else idle_text(strike.effect, strike.detail)}"
 
 
 def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Literal
 from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.graph_confirm import confirm_on_graph
-from .explore.stale import stale_warning
+from .explore.stale import stale_warning, variant_warning
 from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
@@ -132,7 +132,9 @@ class Run:
                 record = run(record.schedule, scenario, trace=True)
         self.record = record
         self.scenario = scenario
-        self._filed = filed
+        varied = filed is not None and filed.schedule.mutant != record.schedule.mutant
+        # The file's notes describe the run with the file's own mutant, so a variant is not compared with them.
+        self._filed, self._varies = (None, filed) if varied else (filed, None)
 
     # -- results ----------------------------------------------------------------------------------
 
@@ -215,6 +217,8 @@ class Run:
     @cached_property
     def stale(self) -> str | None:
         """A warning if the schedule passes but some faults that originally took effect no longer do, or else None."""
+        if self._varies is not None:
+            return variant_warning(self._varies, self.record)
         return None if self._filed is None else stale_warning(self._filed, self.record, self.scenario)
 
     # -- variants ---------------------------------------------------------------------------------
@@ -231,7 +235,7 @@ class Run:
         Raises:
             ScenarioError: The scenario has no such mutant.
         """
-        return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario)
+        return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario, self._filed or self._varies)
 
     def diff(self, other: Run, *, limit: int | None = 20, everything: bool = False) -> Difference:
         """Find where this run and another first differ, and the differences that follow.
@@ -376,7 +380,7 @@ class Run:
                 record = debugger.stop_at_failure(self.record, self.scenario, debugger.post_mortem, host)
         else:
             record = debugger.break_at(self.record, self.scenario, parse_time(at) - HALF_A_MICROSECOND, host)
-        return Run(record, self.scenario, self._filed)
+        return Run(record, self.scenario, self._filed or self._varies)
 
     def __str__(self) -> str:
         lines = [f"{self.schedule.scenario}: {self.record.status.value}, {self.comparison}; digest {self.digest}"]

@@ -16,8 +16,7 @@ import trio
 from ..properties.history import Value
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.fault_ends import FaultEnds
-from ..sim.injection import end as end_fault
-from ..sim.injection import inject_fault, outcome_detail
+from ..sim.injection import bind_end, inject_fault, outcome_detail
 from ..sim.membership import REMOVED, SPARE, Membership
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
@@ -195,7 +194,7 @@ class RealWorld(Membership[RealMachine]):
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """End the fault being injected after `duration` seconds, or at the recovery phase if `duration` is 0."""
-        guarded = partial(end_fault, self.striking, end, self.as_world())
+        guarded = bind_end(end, self.as_world())
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:

@@ -19,7 +19,7 @@ import msgspec
 from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record
-from ..sim.schedule import Inject
+from ..sim.schedule import Action, Inject
 from .formatting import clean, format_count
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
@@ -87,6 +87,12 @@ class Tally(msgspec.Struct):
         for host in hosts:
             self.absent.setdefault(host, 0)
 
+    def _expect_kill_point(self, action: Action) -> None:
+        """Register the kill point that a fault waited for in vain, because a nemesis may have misspelt it."""
+        event = action.boundary.event if isinstance(action, Inject) and action.boundary is not None else None
+        if event is not None and event.partition(":")[0] not in ("send", "deliver", "disk") and event not in self.boundaries:
+            self.aims.setdefault(f"kill point {event}", 0)
+
     def add(self, record: Record) -> None:
         """Count one run.  Cost: one pass over its events and faults."""
         self.scenario = self.scenario or record.schedule.scenario
@@ -102,6 +108,7 @@ class Tally(msgspec.Struct):
                 _count(phases, strike.phase or NO_PHASE)
             else:
                 _count(self.idle.setdefault(strike.fault, {}), strike.effect)
+                self._expect_kill_point(record.schedule.actions[strike.action])
         attempted = {strike.action for strike in record.strikes}
         for number, action in enumerate(record.schedule.actions):
             if isinstance(action, Inject) and number not in attempted:
@@ -217,7 +224,7 @@ class Tally(msgspec.Struct):
                 if tried or not cut_short:
                     found.append(f"No {function} was ok{f' of {tried:,}' if tried else ': it was never called'}.")
         for aim, number in self.aims.items():
-            if not number and self.schedules > SOON:
+            if not number and self.schedules > SOON and aim.removeprefix("kill point ") not in self.boundaries:
                 found.append(f"The scenario names the {aim}, but no host ever reported it.  Check the spelling.")
         if not cut_short:
             found += [f'The condition "{clean(name, 80)}" never held.' for name in self.never_held]

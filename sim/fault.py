@@ -99,7 +99,11 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         from .mix import duration_of, target_of  # noqa: PLC0415  # that module imports this one
 
         target = {"target": target_of(random, cast)} if "target" in cls.__struct_fields__ else {}
-        return cls(**target, duration=duration_of(random))
+        try:
+            return cls(**target, duration=duration_of(random))
+        except TypeError as error:
+            error.add_note(f"give the field a default, or override {cls.__name__}.draw to return an instance with all its fields")
+            raise
 
     @classmethod
     def mix(cls) -> FaultMix:

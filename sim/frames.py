@@ -18,8 +18,10 @@ __all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", 
 __all__ += ["is_installed", "is_program"]
 
 _HERE = Path(__file__)
+_TOPS = _HERE.parents[1], _HERE.resolve().parents[1]
 _RUNNERS = ("sim/", "real/", "explore/crashes/script.py")
-_OURS = tuple(f"{top.as_posix()}/{name}" for top in (_HERE.parents[1], _HERE.resolve().parents[1]) for name in _RUNNERS)
+_OURS = tuple(f"{top.as_posix()}/{name}" for top in _TOPS for name in _RUNNERS)
+_EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)
 _CHECKERS = Path(__file__).parent.parent.as_posix() + "/properties/"
 _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
@@ -53,10 +55,10 @@ def defined_at(function: object) -> str:
 
 
 def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:
-    """Return the innermost user frame of an exception.  Fall back to a built-in checker's frame, then to the innermost frame."""
+    """Return the innermost user frame of an exception.  Fall back to a frame of a checker or the generator, then to the innermost frame."""
     frames: list[traceback.FrameSummary] = list(traceback.extract_tb(error.__traceback__))
     programs = [frame for frame in frames if is_program(frame.filename)]
-    own = [frame for frame in programs if not is_checker(frame.filename)]
+    own = [frame for frame in programs if not is_checker(frame.filename) and not frame.filename.startswith(_EXPLORE)]
     return next((some[-1] for some in (own, programs, frames) if some), None)
 
 

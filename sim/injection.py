@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..properties.history import Value
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
     from .world import World
 
-__all__ = ["end", "has_active_faults", "inject_fault", "outcome_detail"]
+__all__ = ["bind_end", "end", "has_active_faults", "inject_fault", "outcome_detail"]
 
 
 def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
@@ -51,6 +52,17 @@ def has_active_faults(world: World) -> bool:
     """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())
+
+
+def bind_end(how: Callable[[], None], world: World) -> Callable[[], None]:
+    """Return a function that ends the fault being injected by calling `how`.
+
+    Raises:
+        TypeError: `how` is not callable.
+    """
+    if not callable(how):
+        raise TypeError(f"end_later takes a function, such as `lambda: world.restart(machine)`, and not {how!r}")
+    return partial(end, world.striking, how, world)
 
 
 def end(fault: Fault | None, how: Callable[[], None], world: World) -> None:

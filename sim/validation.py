@@ -148,7 +148,8 @@ def _check_properties(attribute: str, properties: object) -> Iterator[str]:
         return
     for prop in properties:
         if isinstance(prop, type) or not isinstance(prop, Property):
-            yield f"`{attribute}` holds {_kind(prop)}, which is not a property: it needs a name and start()"
+            advice = "; to check a model, wrap it in Linearizable(...)" if hasattr(prop, "step") else ""
+            yield f"`{attribute}` holds {_kind(prop)}, which is not a property: it needs a name and start(){advice}"
 
 
 def _misnamed_operations(properties: Sequence[object], operations: Sequence[str]) -> Iterator[str]:

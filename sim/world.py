@@ -38,7 +38,7 @@ from .event_log import EventLog
 from .fault_ends import FaultEnds
 from .forwarding import Forward
 from .fs.models import POSIX
-from .injection import end as end_fault
+from .injection import bind_end
 from .interpose.host_signals import HostInterrupt
 from .machine import Delivery, Machine
 from .membership import REMOVED, SPARE, Roster
@@ -334,7 +334,7 @@ class World:
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """Call `end` to end the fault being injected: after `duration` seconds, or at the recovery phase if `duration` is 0."""
-        guarded = partial(end_fault, self.striking, end, self)
+        guarded = bind_end(end, self)
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:

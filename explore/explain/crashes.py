@@ -8,8 +8,9 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from ...properties.history import Incident
-from ...report.crash_report import CrashReport, CrashSite, Suggestion
+from ...report.crash_report import CrashReport, CrashSite, DiskCall, Suggestion
 from ...report.formatting import format_count
+from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Node
 from ...sim.record import Record
 from ...sim.rerun import rerun
@@ -90,7 +91,7 @@ def _site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
         time=crash.time,
         before=crash.interrupted.call if crash.interrupted else None,
         after=crash.operations[-1].call if crash.operations else None,
-        lost=tuple(operation.call for operation in listed),
+        lost=tuple(_lost_call(crash, operation) for operation in listed),
         more_lost=len(lost) - len(listed),
         files=tuple(files[:FILES]),
         more_files=len(files[FILES:]),
@@ -101,3 +102,12 @@ def _lost(crash: ObservedCrash) -> list[ObservedDiskOperation]:
     units = crash.pending.units if crash.pending else []
     lost = {(unit.source.boundary, unit.node) for place, unit in enumerate(units) if place not in crash.kept}
     return [operation for operation in crash.operations if (operation.boundary, operation.node) in lost]
+
+
+def _lost_call(crash: ObservedCrash, operation: ObservedDiskOperation) -> DiskCall:
+    """Return the call to list as lost.  A write of `host.disk` also creates its file, and may have lost only that name."""
+    units = crash.pending.units if crash.pending else []
+    lost = (unit.source for place, unit in enumerate(units) if place not in crash.kept and unit.source.boundary == operation.boundary)
+    if operation.call.call == "write" and all(isinstance(source, JournalEntry) for source in lost):
+        return replace(operation.call, call="creation")
+    return operation.call

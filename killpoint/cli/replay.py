@@ -66,18 +66,14 @@ def asks_for_variant(options: Namespace) -> bool:
 
 
 def load_variant(path: Path, options: Namespace) -> Run:
-    """Replay a schedule file with the mutant that the options select, or with its own.
-
-    The notes in the file describe the run with the file's own mutant, so a variant is not compared with them.
-    """
+    """Replay a schedule file with the mutant that the options select, or with its own."""
     filed, scenario = read(path)
     schedule = filed.schedule
-    varied = asks_for_variant(options) and options.mutant != schedule.mutant
-    if varied:
+    if asks_for_variant(options):
         schedule = schedule.replace(mutant=options.mutant)
     if getattr(options, "save", None) is not None:  # the original reference may not resolve from the copy's folder
         schedule = schedule.replace(scenario=reference_from(schedule.scenario, path))
-    return Run(simulate(schedule, scenario, trace=True), scenario, None if varied else filed)
+    return Run(simulate(schedule, scenario, trace=True), scenario, filed)
 
 
 def _time(text: str | None, option: str) -> float | None:

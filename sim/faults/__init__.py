@@ -106,12 +106,13 @@ def every(cast: Cast) -> FaultMix:
     return FaultMix([kind for mix in mixes for kind in mix])
 
 
-def chosen(names: str, cast: Cast) -> FaultMix:
+def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
     """Return a mix of the named kinds.
 
     Args:
         names: `all`, or kind names separated by commas.
         cast: The scenario's hosts, roles and keys, from `Scenario.cast`.
+        own: The scenario's mix, which may have kinds that it defines itself.
 
     Raises:
         FaultError: A kind does not exist or does not apply to the scenario.
@@ -122,6 +123,7 @@ def chosen(names: str, cast: Cast) -> FaultMix:
     mix |= cancellations()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
+    mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])
     for name in wanted:
         if name not in mix.names():
             there_are = ", ".join(dict.fromkeys([*mix.names(), *INSTALLED.names()]))

@@ -272,6 +272,7 @@ class Flood(Fault, frozen=True):
             return world.rivers
         if self.how == "end":
             world.end_later(0.01, lambda: world.rivers)
+        self.how == "called" and world.end_later(0.01, None)
         return FaultOutcome(*{"outcome": ("wet",), "host": ("struck", ("n9",))}.get(self.how, ("struck", ("n1",))))
 
 
@@ -280,18 +281,20 @@ def flood(how):
 
 
 class Flooded(Sound):
-    faults = flood("HOW")
+    faults = Flood.mix() if "HOW" == "default" else flood("HOW")
 """
 
 
 @pytest.mark.parametrize(
     ("how", "told"),
     [
-        ("draw", ["no fault of the kind 'flood' can be drawn: KeyError: 'rivers' (", "broken.py:19 in <lambda>)"]),
+        ("draw", ["no fault of the kind 'flood' can be drawn: KeyError: 'rivers' (", "broken.py:20 in <lambda>)"]),
         ("none", ["drawing a fault of the kind 'flood' made None (", "it must be a Fault"]),
         ("strike", ["the fault flood strike (action ", " failed to strike: AttributeError: ", "broken.py:12 in strike)"]),
         ("outcome", ["the fault flood outcome (action ", "returned FaultOutcome(effect='wet'", "broken.py:10 in Flood.strike)"]),
         ("host", ["hosts=('n9',)", "with one of struck, nothing, over-budget as its effect and names of hosts"]),
+        ("called", ["end_later takes a function", "broken.py:15 in strike)"]),
+        ("default", ["Missing required argument 'how'", "override Flood.draw"]),
         ("end", ["the fault flood end failed to end at ", "AttributeError: ", "broken.py:14 in <lambda>)"]),
     ],
 )
@@ -303,7 +306,7 @@ def test_a_fault_that_fails_is_named_with_its_line(
     said = complaint(killpoint, "explore", "broken.py:Flooded", "--seed", 5, "--examples", 20)
     for part in told:
         assert part in said
-    if how not in ("draw", "none"):
+    if how not in ("draw", "none", "default"):
         assert "of seed 5; to run it again: killpoint explore broken.py:Flooded --seed 5 " in said
 
 

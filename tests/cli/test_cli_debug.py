@@ -349,6 +349,15 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
         assert "had failed before, and passed" not in ended.out
 
 
+def test_a_variant_that_passes_because_its_fault_misses_gets_a_warning(killpoint: Killpoint) -> None:
+    path = save_failure(*LOST)
+    assert api.load(path).with_mutant("other-bytes").stale is None
+    change_scenario('return b"wrong"', 'return b"wrong"\n\n    async def save(self, host):\n        pass')
+    warning = killpoint("replay", path, "--mutant", "other-bytes", "--json").document["stale"]
+    assert "faults of the schedule are not injected (kill n1 when n1 reaches saved" in warning
+    assert api.load(path).with_mutant("other-bytes").stale == warning
+
+
 def test_a_fixed_bug_gets_no_warning_even_if_a_fault_was_never_injected() -> None:
     path = save_failure(Inject(0.0, KILL, Boundary("n1", "saved", ordinal=9)), *LOST)
     change_scenario("message.reply(self.value)", "message.reply(self.value or 1)")

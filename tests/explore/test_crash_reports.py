@@ -241,6 +241,7 @@ def test_of_several_hosts_only_the_one_whose_loss_matters_is_blamed():
     assert (suggestion.host, suggestion.kind, suggestion.source.function) == ("n2", "fsync-directory", "store")
     assert "before the message to c1" in suggestion.problem
     assert sorted(crash.host for crash in report.crashes) == ["n1", "n2"]
+    assert [call.call for call in report.crashes[0].lost] == ["creation", "rename"]  # the written data were synced
     assert run(schedule.replace(settings={"careful": True}), Stores).failure is None
     assert explain_crashes(record, Stores, stop=lambda: True).note == "The search for a missing step stopped after 0 runs."
 

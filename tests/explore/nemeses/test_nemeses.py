@@ -11,13 +11,14 @@ from replicated_register import ReplicatedRegister
 from killpoint import Call, Inject, faults, nemeses
 from killpoint.cli import main
 from killpoint.explore.campaign import search
-from killpoint.explore.catalog import reference_to
+from killpoint.explore.catalog import reference_to, with_faults
 from killpoint.explore.finding import expected
 from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
 from killpoint.explore.nemeses.selection import available
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import Fault
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.session import run
 from killpoint.sim.user_errors import AuthorError
 
 
@@ -189,3 +190,33 @@ def test_a_results_file_belongs_to_one_selection_of_nemeses(tmp_path, capsys):
     assert "targeted 2" in capsys.readouterr().out
     assert main(explore) == 3
     assert "has results with the nemesis targeted, not None" in capsys.readouterr().err
+
+
+def test_a_kill_point_that_a_nemesis_misspells_is_named_in_the_warnings():
+    def misspelt(ctx):
+        yield ctx.inject(0.0, "cut", boundary="apended")
+
+    tally = expected(ReplicatedRegister)
+    for number in range(21):
+        tally.add(run(generate(ReplicatedRegister, 0, number, nemesis=misspelt), ReplicatedRegister))
+    assert any("kill point apended" in warning for warning in tally.warnings)
+
+
+def test_an_error_in_a_helper_of_the_context_names_the_line_of_the_nemesis():
+    def misspelt(ctx):
+        yield ctx.call(0.1, "no-such")
+
+    with pytest.raises(AuthorError, match=r"test_nemeses\.py:\d+ in misspelt"):
+        generate(OneServer, 0, 0, nemesis=misspelt)
+
+
+def test_a_kind_that_only_the_scenario_defines_can_be_chosen_by_name(monkeypatch):
+    monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
+
+    class Hiccup(Fault, frozen=True):
+        target: str
+
+    class Own(OneServer):
+        faults = OneServer.faults | Hiccup.mix()
+
+    assert list(with_faults(Own, "hiccup").faults.names()) == ["hiccup"]
