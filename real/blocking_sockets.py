@@ -14,16 +14,13 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Any
 
-from .link_filter import LinkFilter
+from .link_filter import POLL, LinkFilter
 
 __all__ = ["gate_sockets"]
 
-_POLL = 0.001
-"""The seconds between two checks of a cut link.  A non-blocking call waits this long too, or its event loop would spin."""
-
 
 def gate_sockets(name: str, addresses: Mapping[str, str], gate: LinkFilter, exempt: Callable[[], bool]) -> None:
-    """Patch this process's sockets.  `exempt()` is true in the thread whose trio sockets apply cuts themselves."""
+    """Patch this process's sockets.  `exempt()` is true under trio, whose sockets apply cuts themselves."""
     names = {address: host for host, address in addresses.items()}
     if len(names) < len(addresses):  # partitions need distinct addresses to identify peers
         return
@@ -63,7 +60,7 @@ def _wait_while(sock: socket.socket, is_cut: Callable[[], bool]) -> None:
     timeout = sock.gettimeout()
     deadline = inf if timeout is None else time.monotonic() + timeout
     while is_cut():
-        time.sleep(_POLL)
+        time.sleep(POLL)  # a non-blocking call waits too, or its event loop would spin
         if timeout == 0 and isinstance(sock, ssl.SSLSocket):
             raise ssl.SSLWantWriteError(ssl.SSL_ERROR_WANT_WRITE, "the link is cut")
         if timeout == 0:

@@ -1,4 +1,4 @@
-"""Give threads and asyncio tasks the host interface of a real run.
+"""Give threads, asyncio tasks and the tasks of a second trio loop the host interface of a real run.
 
 The transport and the control channel live in a trio loop.  Every call is passed to that loop, so they need no locks.
 """
@@ -17,11 +17,21 @@ from typing import Any
 import trio
 
 from ..properties.history import Value
+from ..sim.apps.entry import AppRunner
 from ..sim.threaded.host import RequestTimeoutError
 from .control_channel import ControlChannel
 from .host import RealClient, RealHost, RealHostConfig, RealMessage
 
-__all__ = ["ThreadedClient", "ThreadedHost", "TrioBridge"]
+__all__ = ["ThreadedClient", "ThreadedHost", "TrioBridge", "in_trio"]
+
+
+def in_trio() -> bool:
+    """Return True in the thread of any trio loop."""
+    try:
+        trio.lowlevel.current_trio_token()
+    except RuntimeError:
+        return False
+    return True
 
 
 class TrioBridge:
@@ -49,7 +59,25 @@ class TrioBridge:
         """Run a trio function.  Return an awaitable in an event loop.  In a plain thread, wait and return the result."""
         if self.inside:
             return function()
-        return self._submit(function).result() if asyncio._get_running_loop() is None else self._await(function)
+        if asyncio._get_running_loop() is not None:
+            return self._await(function)
+        return self._await_in_trio(function) if in_trio() else self._submit(function).result()
+
+    async def _await_in_trio(self, function: Callable[[], Awaitable[Any]]) -> Any:
+        await trio.lowlevel.checkpoint_if_cancelled()
+        done, token = trio.Event(), trio.lowlevel.current_trio_token()
+
+        def wake(_: object) -> None:
+            with suppress(trio.RunFinishedError):
+                token.run_sync_soon(done.set)
+
+        future = self._submit(function)
+        future.add_done_callback(wake)
+        try:
+            await done.wait()
+        finally:
+            future.cancel()  # does nothing if the call has finished
+        return future.result()
 
     async def _await(self, function: Callable[[], Awaitable[Any]]) -> Any:
         return await asyncio.wrap_future(self._submit(function))
@@ -101,6 +129,9 @@ class _BridgedDisk:
 class ThreadedHost(RealHost):
     """A host whose methods block in a thread, and are awaited in an asyncio or trio task."""
 
+    app_runner: AppRunner | None = None
+    """Starts a `killpoint.app`.  Clients have none, because they share the supervisor's process."""
+
     def __init__(self, identity: RealHostConfig, line: ControlChannel, bridge: TrioBridge) -> None:
         super().__init__(identity, line)
         self.bridge = bridge
@@ -134,7 +165,7 @@ class ThreadedHost(RealHost):
 
     def receive(self) -> Any:
         """Wait for the next message."""
-        if self.bridge.inside or asyncio._get_running_loop() is not None:
+        if in_trio() or asyncio._get_running_loop() is not None:
             return self._receive()
         while True:
             self.bridge.call(self._fetch)

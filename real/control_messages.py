@@ -12,12 +12,16 @@ __all__ = ["ArmedPoints", "Conditions", "Cuts", "ExternalMessage", "Go", "Setup"
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """The first message, which names the program to load.  `version` is one of the scenario's versions, or "" for the initial one."""
+    """The first message, which names the program to load.  `version` is one of the scenario's versions, or "" for the initial one.
+
+    `path` is the supervisor's `sys.path`, with absolute entries.
+    """
 
     scenario: str
     mutant: str | None
     version: str
     identity: RealHostConfig
+    path: tuple[str, ...]
 
 
 class Go(msgspec.Struct, frozen=True):

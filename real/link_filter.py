@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import trio
 
-__all__ = ["LinkFilter"]
+__all__ = ["POLL", "LinkFilter"]
+
+POLL = 0.001
+"""The seconds between two checks of a cut link from outside the transport's thread."""
 
 
 class LinkFilter:
@@ -28,3 +31,8 @@ class LinkFilter:
         """Wait until none of these links is cut."""
         while not self.cuts.isdisjoint(links):
             await self._changed.wait()
+
+    async def poll_until_open(self, *links: tuple[str, str]) -> None:
+        """Wait like `opened`, in a trio loop other than the one that calls `set`."""
+        while not self.cuts.isdisjoint(links):  # noqa: ASYNC110  # an event belongs to one loop
+            await trio.sleep(POLL)

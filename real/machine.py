@@ -47,7 +47,7 @@ class RealMachine:
     disk_troubles = ActiveDiskEffects()
     """Always empty, because disk errors cannot be injected into a real disk."""
 
-    def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup]) -> None:
+    def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup], hash_seed: int = 0) -> None:
         self.name = name
         self.role = role
         self.folder = folder
@@ -65,6 +65,7 @@ class RealMachine:
         """Set once all reports of the last process have been read."""
         self.silent.set()
         self._setup = setup
+        self._hash_seed = hash_seed
         self._process: subprocess.Popen[bytes] | None = None
         self._orders: socket.socket | None = None
         self._outbox: list[object] = []
@@ -112,7 +113,7 @@ class RealMachine:
         return trio.socket.from_stdlib_socket(news)
 
     def _spawn(self, up: socket.socket, orders: socket.socket, output: IO[bytes]) -> subprocess.Popen[bytes]:
-        environment = {**fresh_environment(0), "PYTHONUNBUFFERED": "1"}
+        environment = {**fresh_environment(self._hash_seed), "PYTHONUNBUFFERED": "1"}
         return subprocess.Popen(  # noqa: S603  # our own command
             [sys.executable, "-m", "killpoint.real.process", str(up.fileno()), str(orders.fileno())],
             stdin=subprocess.DEVNULL,

@@ -23,13 +23,14 @@ from typing import Any, NoReturn
 import trio
 
 from ..explore.catalog import find_scenario
+from .apps.start import AppStarter
 from .blocking_sockets import gate_sockets
-from .bridge import ThreadedHost, TrioBridge
+from .bridge import ThreadedHost, TrioBridge, in_trio
 from .clock import WallClock
 from .control_channel import ProcessChannel, crash_detail, make_host_event
 from .control_messages import ArmedPoints, Conditions, Cuts, ExternalMessage, Go, Setup
 from .host import RealHost, RealHostConfig
-from .sockets import install
+from .sockets import gate_trio_sockets, install
 from .wire import PickleFrameDecoder, receive
 
 _PR_SET_PDEATHSIG = 1
@@ -52,7 +53,7 @@ def main(up: int, orders: int) -> None:
     if scenario.loop == "trio" and any(map(inspect.iscoroutinefunction, (program, type(program).__call__))):
         trio.run(_run_program, setup.identity, program, line, source)
     else:
-        _run_threaded_program(setup.identity, program, scenario.loop, line, source)
+        _run_threaded_program(setup, program, scenario.loop, line, source)
 
 
 def _die_with_the_supervisor() -> None:
@@ -76,27 +77,26 @@ def _end_process(line: ProcessChannel, error: BaseException | None) -> NoReturn:
     os._exit(0 if error is None else 1)
 
 
-async def _run_to_end(program: Callable[[], Any], line: ProcessChannel) -> None:
+async def _run_to_end(program: Callable[[], Any], end: Callable[[BaseException | None], object]) -> None:
     try:
         await program()
     except trio.Cancelled:
         raise  # one of the runtime's own tasks failed
     except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
-        _end_process(line, error)
-    _end_process(line, None)
+        end(error)
+    end(None)
 
 
 async def _run_program(identity: RealHostConfig, program: Callable[[Any], object], line: ProcessChannel, source: socket.socket) -> None:
     host = RealHost(identity, line)
     async with trio.open_nursery() as nursery:
         await _start_host(host, identity, line, source, nursery)
-        await _run_to_end(partial(program, host), line)
+        await _run_to_end(partial(program, host), partial(_end_process, line))
 
 
-def _run_threaded_program(
-    identity: RealHostConfig, program: Callable[[Any], object], loop: str, line: ProcessChannel, source: socket.socket
-) -> None:
+def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: str, line: ProcessChannel, source: socket.socket) -> None:
     """Run a plain or asyncio program in the main thread, where it can handle signals.  The transport gets a thread of its own."""
+    identity = setup.identity
     started: Future[ThreadedHost] = Future()
 
     async def serve() -> None:
@@ -115,12 +115,22 @@ def _run_threaded_program(
     def end(error: BaseException | None) -> None:
         host.bridge.call_sync(partial(_end_process, line, error))
 
+    async def run_in_main_thread(rest: Callable[[], Any]) -> None:
+        gate = host.transport.gate
+        gate_trio_sockets(identity.name, identity.addresses, identity.ports, gate, gate.poll_until_open)
+        await _run_to_end(rest, end)
+
     threading.Thread(target=run_transport, name="killpoint transport", daemon=True).start()
     host = started.result()
-    gate_sockets(identity.name, identity.addresses, host.transport.gate, lambda: host.bridge.inside)
+    gate_sockets(identity.name, identity.addresses, host.transport.gate, in_trio)
+    host.app_runner = AppStarter(identity, setup.path)
     threading.excepthook = lambda raised: None if raised.exc_type is SystemExit else end(raised.exc_value)
     try:
-        _call_main(program, host, loop, line)
+        rest = _call_main(program, host, loop)
+        if rest is not None and loop == "asyncio":
+            asyncio.run(rest())
+        elif rest is not None:
+            trio.run(run_in_main_thread, rest)
     except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
         if not isinstance(error, SystemExit) or error.code not in (None, 0):
             end(error)
@@ -128,25 +138,20 @@ def _run_threaded_program(
     end(None)
 
 
-def _call_main(program: Callable[[Any], object], host: ThreadedHost, loop: str, line: ProcessChannel) -> None:
-    """Call the program.  If it is a wrapper such as `lambda host: serve(host, 1)`, run its coroutine on the scenario's loop."""
+def _call_main(program: Callable[[Any], Any], host: ThreadedHost, loop: str) -> Callable[[], Any] | None:
+    """Call the program.  If it is a wrapper such as `lambda host: serve(host, 1)`, return an async function that continues it."""
     try:
         result = program(host)
     except RuntimeError as error:
-        if loop != "trio" or str(error) != "must be called from async context":
+        is_app = host.app_runner is not None and host.app_runner.started
+        if loop != "trio" or is_app or str(error) != "must be called from async context":
             raise
-        host.bridge.call(partial(_run_to_end, partial(program, host), line))  # it calls trio before it returns its coroutine
-        return
-    if not inspect.isawaitable(result):
-        return
+        return partial(program, host)  # it calls trio before it returns its coroutine
 
     async def wait() -> None:
         await result
 
-    if loop == "asyncio":
-        asyncio.run(wait())
-    else:
-        host.bridge.call(partial(_run_to_end, wait, line))
+    return wait if inspect.isawaitable(result) else None
 
 
 async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessChannel, go: trio.Event) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import secrets
 import socket
+import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
@@ -150,6 +151,7 @@ class _RealRun:
         self.each = each
         self.stop = stop
         self.judge = judge
+        self.path = tuple(str(Path(entry).absolute()) for entry in sys.path)
         self.secret = secrets.token_bytes(SECRET_SIZE)
         self.strikes: list[Strike] = []
         self.waiting: dict[int, Inject] = {}
@@ -198,15 +200,15 @@ class _RealRun:
     def _machines(self) -> Mapping[str, RealMachine]:
         roles = dict.fromkeys(self.scenario.hosts, "system") | dict.fromkeys(self.scenario.outsiders, "outsider")
         roles |= dict.fromkeys(self.scenario.spares, SPARE)
-        return {name: RealMachine(name, role, self.folder / name, self._setup) for name, role in roles.items()}
+        return {name: RealMachine(name, role, self.folder / name, self._setup, self.kind.hash_seed or 0) for name, role in roles.items()}
 
     def _setup(self, machine: RealMachine) -> Setup:
         identity = self._identity(machine.name, machine.incarnation)
         sizes = {name: value for name, value in self.schedule.settings.items() if name in (HOSTS, CLIENTS)}
         if not sizes:
-            return Setup(self.reference, self.schedule.mutant, machine.version, identity)
+            return Setup(self.reference, self.schedule.mutant, machine.version, identity, self.path)
         resized = msgspec.json.encode([self.reference, self.schedule.mutant, sizes]).decode()
-        return Setup(f"{Resized.__module__}:{Resized.__name__}", resized, machine.version, identity)
+        return Setup(f"{Resized.__module__}:{Resized.__name__}", resized, machine.version, identity, self.path)
 
     def _identity(self, name: str, incarnation: int) -> RealHostConfig:
         root = self.folder / name / "disk"

@@ -15,7 +15,7 @@ import os
 import secrets
 import socket as stdlib
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from ipaddress import IPv4Address
 from typing import Any
@@ -24,7 +24,7 @@ import trio
 
 from .link_filter import LinkFilter
 
-__all__ = ["addresses_for", "install", "resolving"]
+__all__ = ["addresses_for", "gate_trio_sockets", "install", "resolving"]
 
 _OWN = ("", "0.0.0.0", "127.0.0.1")  # noqa: S104  # addresses that mean "this host"
 
@@ -99,9 +99,16 @@ def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], g
     for owner, attribute, replacement in _name_lookups({**addresses, "localhost": own, None: own}):
         setattr(owner, attribute, replacement)
     stdlib.gethostname = lambda: name
+    gate_trio_sockets(name, addresses, ports, gate, gate.opened)
+
+
+def gate_trio_sockets(
+    name: str, addresses: Mapping[str, str], ports: Mapping[str, int], gate: LinkFilter, opened: Callable[..., Awaitable[None]]
+) -> None:
+    """Apply partitions to the sockets of the current trio loop.  `opened(*links)` waits until links heal."""
     names = {address: host for host, address in addresses.items()}
     if len(names) == len(addresses):  # partitions need distinct addresses to identify peers
-        trio.socket.set_custom_socket_factory(_Factory(name, names, frozenset(ports.values()), gate))
+        trio.socket.set_custom_socket_factory(_Factory(name, names, frozenset(ports.values()), gate, opened))
 
 
 def _bind(own: str) -> Callable[..., None]:
@@ -132,7 +139,10 @@ def _connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..
 
 
 class _Factory(trio.abc.SocketFactory):
-    def __init__(self, name: str, names: Mapping[str, str], transport: frozenset[int], gate: LinkFilter) -> None:
+    def __init__(
+        self, name: str, names: Mapping[str, str], transport: frozenset[int], gate: LinkFilter, opened: Callable[..., Awaitable[None]]
+    ) -> None:
+        self.opened = opened
         self._name = name
         self._names = names
         self._transport = transport
@@ -156,9 +166,6 @@ class _Factory(trio.abc.SocketFactory):
 
     def is_cut(self, link: tuple[str, str]) -> bool:
         return link in self._gate.cuts
-
-    async def opened(self, *links: tuple[str, str]) -> None:
-        await self._gate.opened(*links)
 
 
 class GatedSocket(trio.socket.SocketType):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib
 import inspect
 import os
@@ -11,8 +12,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from functools import reduce
 from pathlib import Path, PurePosixPath
-from typing import Any
-from weakref import WeakSet
+from typing import Any, NamedTuple, Protocol
+from weakref import WeakKeyDictionary
 
 from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
@@ -20,12 +21,15 @@ from ..threaded.engine import ThreadEngine
 from .process import Process
 from .sources import find_sources
 
-__all__ = ["App", "app"]
+__all__ = ["App", "AppRunner", "Launch", "app"]
 
 _NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
 _ENVIRONMENT = {"HOME": "/", "LANG": "C.UTF-8", "PATH": "/usr/local/bin:/usr/bin:/bin"}
 _INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
 """The prefixes of the variables that Killpoint and debuggers read while a host runs."""
+
+_installed: WeakKeyDictionary[Machine, set[str]] = WeakKeyDictionary()
+"""The digests of the apps whose initial files a simulated machine has received."""
 
 
 def app(
@@ -112,6 +116,36 @@ def _check_files(files: object) -> dict[str, bytes | None]:
     return checked
 
 
+class Launch(NamedTuple):
+    """The initial state of an app's process.
+
+    Attributes:
+        argv: `sys.argv`.
+        env: All environment variables.
+        path: The entries to put before `sys.path`.
+        packages: Installed top-level packages that are executed anew, like the user's modules.
+        files: The content of each initial file by its path from the root.  A directory has None.
+        digest: Identifies the app across restarts, even if each start calls `app` again.
+    """
+
+    argv: tuple[str, ...]
+    env: dict[str, str]
+    path: tuple[str, ...]
+    packages: frozenset[str]
+    files: dict[str, bytes | None]
+    digest: str
+
+
+class AppRunner(Protocol):
+    """The `app_runner` attribute through which a host that is not simulated runs an app."""
+
+    started: bool
+
+    def start(self, launch: Launch) -> None:
+        """Give the current process this state, and set `started`."""
+        ...
+
+
 class App:
     """The program that `app` returns."""
 
@@ -122,7 +156,7 @@ class App:
         self._packages = reload
         if isinstance(target, str) and ":" in target:
             self._packages |= {re.split("[.:]", target)[0]} - sys.stdlib_module_names
-        self._installed: WeakSet[Machine] = WeakSet()
+        self._digest = hashlib.sha256(ascii((str(target), args, sorted(env.items()), sorted(files.items()))).encode()).hexdigest()
 
     def __repr__(self) -> str:
         return f"app({str(self._target)!r})"
@@ -133,23 +167,32 @@ class App:
 
     def __call__(self, host: Any) -> object:
         """Start the app on `host`.  Return the coroutine of an `async def` entry point."""
-        if not isinstance(host, SimHost):
-            raise ScenarioError(f"{self!r} runs only on simulated hosts; on real processes, use a program that calls the entry point")
-        machine = host._machine
-        engine = machine.engine
-        if not isinstance(engine, ThreadEngine) or engine.process is not None:
+        runner: AppRunner | None = getattr(host, "app_runner", None)
+        engine = host._machine.engine if isinstance(host, SimHost) else None
+        if isinstance(engine, ThreadEngine) and engine.process is None:
+            self._start_simulated(engine, self._launch(host.name))
+        elif runner is not None and not runner.started:
+            runner.start(self._launch(host.name))
+        else:
             raise ScenarioError(f"{self!r} must be the program of a host, or be called once from a plain `def main(host)`")
-        engine.may_be_trio = False
-        if machine not in self._installed:
-            self._installed.add(machine)
-            self._write_files(machine)
-        inherited = {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
-        env = _ENVIRONMENT | {"HOSTNAME": host.name} | inherited | self._env
-        path = [str(self._target.parent), *sys.path] if isinstance(self._target, Path) else sys.path
-        program = str(self._target).partition(":")[0]
-        engine.process = Process(machine.world, (program, *self._args), env, path, self._packages)
-        engine.process.enter()  # the engine calls `leave` when this thread first waits
         return self._run()
+
+    def _launch(self, host: str) -> Launch:
+        inherited = {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
+        env = _ENVIRONMENT | {"HOSTNAME": host} | inherited | self._env
+        path = (str(self._target.parent),) if isinstance(self._target, Path) else ()
+        program = str(self._target).partition(":")[0]
+        return Launch((program, *self._args), env, path, self._packages, self._files, self._digest)
+
+    def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
+        machine = engine.machine
+        engine.may_be_trio = False
+        installed = _installed.setdefault(machine, set())
+        if launch.digest not in installed:
+            installed.add(launch.digest)
+            self._write_files(machine)
+        engine.process = Process(machine.world, launch.argv, launch.env, [*launch.path, *sys.path], launch.packages)
+        engine.process.enter()  # the engine calls `leave` when this thread first waits
 
     def _write_files(self, machine: Machine) -> None:
         """Put the initial files on the disk.  This passes no injection point, as they were there before the program started."""
