@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 from pathlib import Path
 
@@ -54,3 +55,17 @@ def test_asyncio_hosts_share_a_port_and_feel_a_partition(tmp_path):
     for record in run_both_ways("OnAsyncio", actions, tmp_path):
         assert results(record) == ["b", "a", "cut"]
         assert record.failure is None
+
+
+def test_a_wrapped_trio_program_receives_signals_and_feels_a_partition(tmp_path):
+    actions = (
+        Call(0.5, "c1", "through", {"patience": 3.0}),
+        Inject(1.0, Partition(target="b", shape="isolate", duration=1.0)),
+        Call(1.2, "c2", "through", {"patience": 0.2}),
+        Call(1.2, "c3", "through", {"patience": 3.0}),
+    )
+    schedule = Schedule(f"{FILE}:WrappedTrio", 1, actions, budget="unlimited")
+    record = run_for_real(schedule, find_scenario(schedule.scenario), tmp_path, reference=schedule.scenario)
+    assert results(record) == ["b", "cut", "b"]
+    assert record.failure is None
+    assert [(tmp_path / host / "disk/signal").read_bytes()[0] for host in "ab"] == [signal.SIGUSR1] * 2

@@ -1,9 +1,12 @@
-"""Scenarios without trio, which the tests run on real processes."""
+"""Scenarios whose programs are not plain trio functions, which the tests run on real processes."""
 
 import asyncio
+import signal
 import socket
 import threading
 import time
+
+import trio
 
 from killpoint import Scenario, operation
 
@@ -89,3 +92,39 @@ class OnAsyncio(Scenario):
     def direct(self, _client):
         with socket.create_connection(("a", 8000)) as connection:
             return connection.recv(100).decode()
+
+
+async def with_signals(host, port):
+    async def greet(stream):
+        await stream.send_all(host.name.encode())
+
+    with trio.open_signal_receiver(signal.SIGUSR1) as signals:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(trio.serve_tcp, greet, port)
+            signal.raise_signal(signal.SIGUSR1)
+            await host.disk.write("signal", (await anext(signals)).to_bytes())
+            while True:
+                with trio.move_on_after(0.01):
+                    nursery.start_soon(ask_peer, host, await host.receive(), port)
+
+
+async def ask_peer(host, message, port):
+    answer = "cut"
+    with trio.move_on_after(message.body):
+        async with await trio.open_tcp_stream(host.peers[0], port) as stream:
+            answer = (await stream.receive_some()).decode()
+    message.reply(answer)
+
+
+def after_trio_call(host):
+    trio.current_time()
+    return with_signals(host, 8000)
+
+
+class WrappedTrio(Scenario):
+    hosts = {"a": lambda host: with_signals(host, 8000), "b": after_trio_call}  # noqa: RUF012
+    calm = 0.1
+
+    @operation(patience=[1.0], timeout=6)
+    async def through(self, client, patience):
+        return await client.request("a", patience, timeout=5.0)
