@@ -137,6 +137,12 @@ def test_initial_files_are_durable_and_written_once(write):
         assert play({"a": program}, restart_at=1, keep="none") == {"a": ["x = 1 True []", "x = 1 False []"]}
 
 
+def test_an_app_that_each_start_creates_again_gets_its_files_once(write):
+    script = write("script.py", "import os, time\nprint(os.listdir('/srv'))\nos.rename('/srv/new', '/srv/old')\ntime.sleep(5)")
+    lines = play({"a": lambda host: app(script, args=[host.name], files={"/srv/new": ""})(host)}, restart_at=1)
+    assert lines["a"][:2] == ["['new']", "['old']"]
+
+
 def test_an_installed_package_is_imported_once_and_does_not_change_the_first_run(write):
     write("site-packages/vendor.py", "import os, random\nsalt = random.random()\nmode = os.getenv('MODE')\nstarts = 0")
     script = write("script.py", "import random, vendor\nprint(random.random(), vendor.mode)\nvendor.starts += 1")
